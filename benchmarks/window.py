@@ -28,7 +28,7 @@ from datetime import UTC, datetime, timedelta
 from pathlib import Path
 from tempfile import TemporaryDirectory
 from time import perf_counter
-from typing import Any, TypeAlias
+from typing import Any
 
 from benchmarks.parts.platforms import toxiproxy_server
 from simian_army.app.build import App, build_app
@@ -167,7 +167,7 @@ def toxiproxy(*, real: bool) -> Iterator[Setup]:
         yield Setup(f"proxy-latency, {server} toxiproxy", platform, monkey, b'"type": "latency"')
 
 
-MakeSetup: TypeAlias = Callable[..., AbstractContextManager[Setup]]
+type MakeSetup = Callable[..., AbstractContextManager[Setup]]
 SETUPS: Mapping[str, MakeSetup] = {"ec2": ec2, "toxiproxy": toxiproxy}
 
 

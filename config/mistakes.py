@@ -5,17 +5,15 @@ from __future__ import annotations
 import re
 from collections.abc import Callable
 from pathlib import Path
-from typing import Any, TypeVar
+from typing import Any
 
 from simian_army.config.model import LocatedError, Section
 from simian_army.config.reading import read_section
 from simian_army.config.yaml_text import InputFile, Lines, read_keys
 from simian_army.core.errors import ConfigError, Mistake
 
-S = TypeVar("S", bound=Section)
 
-
-def read_model(
+def read_model[S: Section](
     file: Path | InputFile,
     model: type[S],
     how_to_write: str,

@@ -10,20 +10,20 @@ import sys
 from collections.abc import Callable, Iterable, Mapping, Sequence
 from functools import cache
 from types import SimpleNamespace
-from typing import Any, Literal, Self, TypeAlias, TypeVar, cast, get_type_hints
+from typing import Any, Literal, Self, cast, get_type_hints
 
 from msgspec import to_builtins
 
 from simian_army.core.errors import Mistake
 from simian_army.core.values import Value, replace
 
-Found: TypeAlias = tuple[str, str, str | None]
+type Found = tuple[str, str, str | None]
 """A validation error, as ``(key path, message, suggestion)``.
 
 If the suggestion is None, an example value for the key is filled in later.
 """
 
-Vet: TypeAlias = Callable[[str, str, Mapping[str, Any], str], object]
+Vet = Callable[[str, str, Mapping[str, Any], str], object]
 """A function that validates a plug-in's configuration, called as ``vet(kind, name, arguments, platform)``.
 
 The function raises ``LocatedError`` if there are problems. For a monkey plug-in, it returns the monkey instance.
@@ -37,9 +37,6 @@ ON = "true"
 
 REQUIRED: Any = ...
 """A sentinel default value that marks a configuration key as required."""
-
-F = TypeVar("F", bound=Callable[..., Any])
-V = TypeVar("V", bound=Value)
 
 
 class LocatedError(ValueError):
@@ -198,7 +195,7 @@ class Section:
         del name
         return True
 
-    def as_value(self, kind: type[V]) -> V:
+    def as_value[V: Value](self, kind: type[V]) -> V:
         """Convert this section to the struct type ``kind``, matching the struct's fields to settings by name."""
         return kind(**{name: getattr(self, name) for name in kind.__struct_fields__})
 
@@ -256,7 +253,7 @@ def _without_defaults(value: Any) -> Any:
     return {name: item for name, item in settings.items() if item != fields[name].default}
 
 
-def _once(function: F) -> F:
+def _once[F: Callable[..., Any]](function: F) -> F:
     """Cache a function's results like ``functools.cache``, but preserve its type signature.
 
     With plain ``functools.cache``, mypy rejects section classes as unhashable arguments.

@@ -7,11 +7,11 @@ from __future__ import annotations
 
 import re
 from collections.abc import Iterator, Sequence
-from typing import Literal, TypeAlias
+from typing import Literal
 
 from simian_army.core.text import quoted, typed
 
-NameKind: TypeAlias = Literal["namespace", "node", "object"]
+NameKind = Literal["namespace", "node", "object"]
 
 _GLOB = re.compile(r"!?[a-z0-9.*?\[\]!-]+")
 _REGEX_SYNTAX = re.compile(r"[\^$|+\\()]|^!?\.")

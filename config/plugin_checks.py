@@ -4,7 +4,7 @@ from __future__ import annotations
 
 from collections.abc import Collection, Iterator, Mapping, Sequence
 from random import Random
-from typing import Any, TypeAlias
+from typing import Any
 
 from simian_army.config.model import LocatedError, fields_of, keys_of
 from simian_army.config.monkey_section import MonkeySection
@@ -22,7 +22,7 @@ from simian_army.core.resilience.masking import CREDENTIAL_EXPOSED, carries_cred
 from simian_army.core.resilience.names import SECRET_HEADERS, TEST_POD
 from simian_army.core.text import similar_faults, suggest, suggest_or_list
 
-Problem: TypeAlias = tuple[str, str, str]
+type Problem = tuple[str, str, str]
 """A problem with a plug-in's parameters, as (key under ``with``, message, suggestion)."""
 
 BESIDE = "move this key up one level, out of `with`"

@@ -5,7 +5,7 @@ from __future__ import annotations
 import re
 from collections.abc import Collection, Iterator, Mapping, Sequence
 from datetime import timedelta
-from typing import Annotated, ClassVar, TypeVar
+from typing import Annotated, ClassVar
 from urllib.parse import urlsplit
 
 from simian_army.config.key_types import Duration, Names, Regions, Some
@@ -144,8 +144,6 @@ Url = Annotated[str, BeforeValidator(_check_url)]
 PromQL = Annotated[Query, BeforeValidator(_parse_query)]
 Matcher = Annotated[Query, BeforeValidator(_parse_matcher)]
 Status = Annotated[int, Field(ge=200, le=599)]
-
-S = TypeVar("S", bound="ProbeSection")
 
 
 class ProbeSection(Section):
@@ -287,7 +285,7 @@ class ProbeSection(Section):
         return f"this key applies only to {' and '.join(kinds)}" if kinds else "remove it"
 
 
-def keyed(key: str, sections: Sequence[S]) -> dict[str, S]:
+def keyed[S: "ProbeSection"](key: str, sections: Sequence[S]) -> dict[str, S]:
     """Index a list of probes by key path, such as ``safety.probes[0]``."""
     return {f"{key}[{number}]": section for number, section in enumerate(sections)}
 

@@ -10,7 +10,7 @@ from enum import Enum
 from math import isfinite
 from operator import ge, gt, le, lt
 from types import NoneType, UnionType
-from typing import Annotated, Any, Literal, TypeVar, Union, get_args, get_origin
+from typing import Annotated, Any, Literal, Union, get_args, get_origin
 
 from simian_army.config.model import (
     RENAMED_KEYS,
@@ -34,8 +34,6 @@ from simian_army.core.text import closest, counted, span, suggest, suggest_or_li
 TRUE = (1, "1", "on", "t", "true", "y", "yes")
 FALSE = (0, "0", "off", "f", "false", "n", "no")
 
-S = TypeVar("S", bound=Section)
-
 
 class WrongValue(LocatedError):
     """A setting's value has the wrong type or size. The setting's help text is appended to the message."""
@@ -48,7 +46,7 @@ def allow_any_plugin(*_use: object) -> None:
     """Accept any plug-in. Pass this function as ``vet`` to read a file without requiring its plug-ins."""
 
 
-def read_section(kind: type[S], values: object, vet: Vet = allow_any_plugin) -> S:
+def read_section[S: Section](kind: type[S], values: object, vet: Vet = allow_any_plugin) -> S:
     """Validate parsed YAML against the section class ``kind``, and return an instance of that class.
 
     ``vet`` is called to check each plug-in that the section configures.

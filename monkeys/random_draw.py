@@ -6,17 +6,15 @@ from collections.abc import Callable, Iterable, Iterator, Mapping, Sequence
 from itertools import chain, repeat, starmap, zip_longest
 from operator import attrgetter
 from random import Random
-from typing import TypeAlias, TypeVar
 
 from simian_army import Json, Target
 from simian_army.core.grouping import group_by
 from simian_army.core.targets import SortedTargets
 
-Mode: TypeAlias = Mapping[str, int] | str
+type Mode = Mapping[str, int] | str
 """The number of targets to select, as written in the configuration: ``{"fixed": 2}`` or ``"all"``."""
 
-Count: TypeAlias = Callable[[Sequence[Target], Random], int]
-Item = TypeVar("Item")
+type Count = Callable[[Sequence[Target], Random], int]
 
 DEFAULT_MODE: Json = {"fixed": 1}
 PER_GROUP = "one-per-group"
@@ -93,13 +91,13 @@ def _whole_number(name: str, value: object, highest: int | None = None) -> int:
     raise ValueError(f"mode.{name}: {value!r} is not {allowed}")
 
 
-def _shuffled(items: Sequence[Item], rng: Random) -> Iterator[Item]:
+def _shuffled[Item](items: Sequence[Item], rng: Random) -> Iterator[Item]:
     # Avoid rng.shuffle: only random() is guaranteed to give the same sequence for a seed in every Python version.
     keys = list(starmap(rng.random, repeat((), len(items))))  # one random number per item, without a Python loop
     return _sorted_lazily(items, keys)
 
 
-def _sorted_lazily(items: Sequence[Item], keys: Sequence[float]) -> Iterator[Item]:
+def _sorted_lazily[Item](items: Sequence[Item], keys: Sequence[float]) -> Iterator[Item]:
     """Yield the items in the order of their keys, which range from 0 to 1.
 
     Items are sorted in growing batches as they are consumed, because most runs need just one out of many thousands.

@@ -4,7 +4,7 @@ from __future__ import annotations
 
 from collections.abc import Callable, Mapping, Sequence
 from types import MappingProxyType
-from typing import ClassVar, TypeAlias
+from typing import ClassVar
 
 from simian_army.core.model import Decision, Fault, Fix, Target
 from simian_army.core.protocols import Scene
@@ -18,7 +18,7 @@ FIX_JUDGE = Fix(
     "before the fault, choose a different control group with judge.control",
 )
 
-CompareGroups: TypeAlias = Callable[[Fault, Sequence[Target]], str]
+type CompareGroups = Callable[[Fault, Sequence[Target]], str]
 """A function that checks whether the canary judge can compare a fault's targets with their unaffected peers.
 
 It returns an empty string if the comparison is possible, and otherwise the reason why not.

@@ -7,7 +7,6 @@ from collections.abc import Callable
 from datetime import date, datetime, time, timedelta
 from fractions import Fraction
 from math import ceil
-from typing import TypeAlias
 from zoneinfo import ZoneInfo
 
 from simian_army.core.errors import CalendarError
@@ -131,7 +130,7 @@ class WholeDays(Value):
         return f"{self.count} {'working ' if self.working else ''}day{'s' if self.count > 1 else ''}"
 
 
-Gap: TypeAlias = timedelta | WorkingDays | WholeDays
+Gap = timedelta | WorkingDays | WholeDays
 """The minimum time between the starts of two faults."""
 
 

@@ -17,7 +17,7 @@ class ForbiddenNames(Contract):
     source_modules = fields.ListField(subfield=fields.StringField())
     forbidden_names = fields.ListField(subfield=fields.StringField())
 
-    def check(self, graph: ImportGraph, verbose: bool, **_: object) -> ContractCheck:  # noqa: ARG002, FBT001
+    def check(self, graph: ImportGraph, verbose: bool, **_options: object) -> ContractCheck:  # noqa: ARG002, FBT001
         """Search the modules that import from a forbidden name's module."""
         sources = tuple(f"{module}." for module in cast("list[str]", self.source_modules))
         uses = list[str]()

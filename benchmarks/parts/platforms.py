@@ -12,7 +12,6 @@ from functools import partial
 from http.client import HTTPConnection, HTTPSConnection
 from pathlib import Path
 from tempfile import TemporaryDirectory
-from typing import TypeAlias
 from urllib.parse import urlencode, urlsplit
 from urllib.request import Request, urlopen
 
@@ -26,7 +25,7 @@ from tools.cluster import build
 from tools.cluster.plane import Cluster
 from tools.cluster.toxi import Toxi
 
-Change: TypeAlias = tuple[str, str, Mapping[str, str], bytes]
+Change = tuple[str, str, Mapping[str, str], bytes]
 """Method, path, headers and body of a request."""
 
 

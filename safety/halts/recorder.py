@@ -4,7 +4,6 @@ from __future__ import annotations
 
 from collections.abc import Iterable, Sequence
 from datetime import UTC
-from typing import TypeAlias
 
 from msgspec import Struct, field
 
@@ -16,9 +15,9 @@ from simian_army.safety.halts.state import SourceState
 
 LONGEST_KEY = 400  # characters; the ledger indexes event keys, and a halt's reason can be long
 
-Key: TypeAlias = tuple[str, str]
+type Key = tuple[str, str]
 """Identifies a halt as (source name, namespace). The namespace is empty for a fleet-wide halt."""
-Details: TypeAlias = tuple[str, str, str]
+type Details = tuple[str, str, str]
 """A halt's author, reason and start time."""
 
 

@@ -5,7 +5,6 @@ from __future__ import annotations
 import threading
 from collections import deque
 from collections.abc import Callable, Sequence
-from typing import TypeAlias
 
 from msgspec import Struct, field
 
@@ -33,7 +32,7 @@ FORGET = 60.0
 THREADS = 8
 """The most checks that run at the same time. Further checks are queued, so that hung probes cannot pile up threads."""
 
-Key: TypeAlias = tuple[str, ...]
+type Key = tuple[str, ...]
 
 
 class CachedResult(Value):

@@ -10,7 +10,7 @@ from __future__ import annotations
 from collections.abc import Callable, Iterable, Iterator, Sequence
 from datetime import date, datetime, timedelta
 from functools import partial
-from typing import Protocol, TypeVar
+from typing import Protocol
 from zoneinfo import ZoneInfo
 
 from simian_army.core.errors import CalendarError
@@ -191,9 +191,6 @@ class NamedCalendar(Value):
         return f"calendar {self.name}"
 
 
-Window = TypeVar("Window", bound=BlackoutTimes)
-
-
 def any_covers(windows: Sequence[BlackoutTimes], moment: datetime, zone: ZoneInfo) -> bool:
     """Return whether any of the windows covers ``moment``.
 
@@ -203,7 +200,9 @@ def any_covers(windows: Sequence[BlackoutTimes], moment: datetime, zone: ZoneInf
     return _any_true([partial(window.covers, moment, zone) for window in windows])
 
 
-def covering_windows(windows: Iterable[Window], moment: datetime, zone: ZoneInfo) -> tuple[Window, ...]:
+def covering_windows[Window: BlackoutTimes](
+    windows: Iterable[Window], moment: datetime, zone: ZoneInfo
+) -> tuple[Window, ...]:
     """Return the windows that cover ``moment``, skipping any that cannot be evaluated."""
 
     def covers(window: Window) -> bool:

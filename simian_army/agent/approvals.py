@@ -9,7 +9,7 @@ from __future__ import annotations
 from collections.abc import Callable, Mapping, Sequence
 from contextlib import suppress
 from functools import cache, partial
-from typing import TYPE_CHECKING, TypeAlias
+from typing import TYPE_CHECKING
 
 from msgspec import Struct, field
 
@@ -56,7 +56,7 @@ GUARD = "approval"
 It is also used if an approved fault can no longer be injected.
 """
 
-_ReadApproval: TypeAlias = Callable[[str, ApprovalObject, str], Approval | None]
+type _ReadApproval = Callable[[str, ApprovalObject, str], Approval | None]
 
 
 class ApprovalWatcher(Struct):

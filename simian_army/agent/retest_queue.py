@@ -4,7 +4,7 @@ from __future__ import annotations
 
 from collections.abc import Mapping, Sequence
 from datetime import datetime, timedelta
-from typing import Self, TypeAlias
+from typing import Self
 
 from msgspec import Struct, field
 
@@ -33,7 +33,7 @@ from simian_army.results.retest_status import RetestStage, RetestStatus
 from simian_army.scheduler import pacing
 from simian_army.scheduler.monkeys import Monkeys
 
-Key: TypeAlias = tuple[str, str]
+type Key = tuple[str, str]
 """Identifies a request by its failed run and its workload."""
 
 HORIZON = timedelta(weeks=5)

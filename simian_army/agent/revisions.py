@@ -7,7 +7,7 @@ from collections import defaultdict
 from collections.abc import Callable, Iterator, Mapping, Sequence
 from functools import cache, partial
 from itertools import islice
-from typing import Any, TypeAlias
+from typing import Any
 
 from msgspec import Struct, field
 
@@ -50,7 +50,7 @@ _FACTS = (ANNOTATIONS, _OF_TEMPLATE, IMAGES, "metadata.generation", "status", *(
 _COMMIT = re.compile(r"(?:\S{1,200}@sha1:)?([0-9a-f]{7,40})")  # Flux writes main@sha1:COMMIT
 _NAME = re.compile(r"[A-Za-z0-9][A-Za-z0-9_.:/@-]{0,511}")
 
-Kept: TypeAlias = Mapping[str, dict[str, Any]]
+type Kept = Mapping[str, dict[str, Any]]
 """The ReplicaSets or ControllerRevisions of one workload, by revision."""
 
 

@@ -9,7 +9,7 @@ from collections.abc import Callable, Mapping
 from concurrent.futures import Future
 from datetime import datetime
 from functools import partial
-from typing import TYPE_CHECKING, TypeAlias, cast
+from typing import TYPE_CHECKING, cast
 
 from msgspec import Struct, field
 
@@ -30,7 +30,7 @@ KUBERNETES = "kubernetes"
 MAX_AGE = 10.0
 """Seconds after which prefetched candidates expire. A selected target is always read again before injection."""
 
-Search: TypeAlias = Callable[[datetime], FoundCandidates]
+type Search = Callable[[datetime], FoundCandidates]
 """A function that finds one monkey's candidates for a run at the given time."""
 
 

@@ -4,7 +4,6 @@ from __future__ import annotations
 
 from collections.abc import Callable, Iterable
 from functools import partial
-from typing import TypeAlias
 
 from simian_army.agent.after_rollouts import AfterRollouts
 from simian_army.agent.agent import Agent, LeaderTask, Trigger
@@ -24,7 +23,7 @@ from simian_army.core.values import replace
 from simian_army.scheduler.monkeys import Monkeys
 from simian_army.scheduler.trigger import Callbacks, MonkeyScheduler
 
-FeatureTasks: TypeAlias = Callable[[App, RevisionReader | None], Iterable[LeaderTask]]
+type FeatureTasks = Callable[[App, RevisionReader | None], Iterable[LeaderTask]]
 """Returns the features' tasks, given the workload reader that all rollout watchers share."""
 
 

@@ -6,20 +6,17 @@ import math
 import threading
 from collections.abc import Callable
 from concurrent.futures import Future, wait
-from typing import Generic, TypeVar
 
 from msgspec import Struct, field
 
 from simian_army.core.clock import Clock
 from simian_army.core.threads import LEAVE, in_background
 
-T = TypeVar("T")
-
 RETRY = 5.0
 """Seconds between a failed or partial read and the next. Without a pause, an open page would read continuously."""
 
 
-class CachedRead(Struct, Generic[T]):
+class CachedRead[T](Struct):
     """Caches the result of ``read``, which is called on demand in a background thread, one call at a time.
 
     An error, or a result that ``is_partial``, is shown only until the read has been retried.

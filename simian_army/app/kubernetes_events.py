@@ -7,7 +7,7 @@ from collections.abc import Callable, Iterable, Iterator, Mapping, Sequence
 from contextlib import contextmanager
 from datetime import datetime
 from functools import partial
-from typing import TYPE_CHECKING, TypeAlias
+from typing import TYPE_CHECKING
 
 from simian_army.app.cluster import kubernetes_of
 from simian_army.app.context import actor
@@ -34,7 +34,7 @@ if TYPE_CHECKING:
 TOLD = NEWS | {Phase.INTENDED}
 """The fault phases that Kubernetes Events are built from, apart from outcomes."""
 
-TellRevert: TypeAlias = Callable[[Run, Fault, datetime, Reason | RevertFailure], None]
+type TellRevert = Callable[[Run, Fault, datetime, Reason | RevertFailure], None]
 """A callback that reports an attempt to revert a fault.
 
 It receives the run, the fault, the fault's deadline, and either why the fault was reverted or why the revert failed.

@@ -8,7 +8,7 @@ from __future__ import annotations
 
 from collections.abc import Callable, Mapping
 from functools import partial
-from typing import TYPE_CHECKING, TypeAlias, cast
+from typing import TYPE_CHECKING, cast
 
 from simian_army.config.changes import SecretReader
 from simian_army.config.probe_limits import limits_of, with_limits
@@ -37,7 +37,7 @@ if TYPE_CHECKING:
     from simian_army.platforms.kubernetes.platform import Kubernetes
     from simian_army.results.measurements import Measure
 
-Sections: TypeAlias = "Callable[[LoadedConfig], Mapping[str, ProbeSection]]"
+type Sections = Callable[[LoadedConfig], Mapping[str, ProbeSection]]
 """A function that extracts the probe sections from a configuration, keyed by path (such as ``safety.probes[0]``)."""
 
 

@@ -9,7 +9,7 @@ from collections.abc import Callable, Mapping, Sequence
 from datetime import timedelta
 from functools import partial
 from pathlib import Path
-from typing import Annotated, Literal, TypeVar
+from typing import Annotated, Literal
 
 import typer
 
@@ -31,8 +31,6 @@ from simian_army.judge.model import FATAL
 from simian_army.judge.two_releases import Compared, add_to_history, compare, compare_as_kayenta
 from simian_army.terminal import output
 from simian_army.terminal.options import AsJson, parse_option
-
-T = TypeVar("T")
 
 FORMATS: Mapping[str, Literal["html", "json"]] = {".html": "html", ".htm": "html", ".json": "json"}
 """Report formats by file extension."""
@@ -307,7 +305,7 @@ def _named(queries: Sequence[str], releases: Releases) -> dict[str, str]:
     return found
 
 
-def _by_metric(option: str, texts: Sequence[str], measured: Measured, parse: Callable[[str], T]) -> dict[str, T]:
+def _by_metric[T](option: str, texts: Sequence[str], measured: Measured, parse: Callable[[str], T]) -> dict[str, T]:
     """Parse a repeatable ``[NAME=]VALUE`` option, and return the value that applies to each metric.
 
     ``NAME`` can be a single metric, or a query that returns several. Without a name, the value applies to all metrics.

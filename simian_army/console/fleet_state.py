@@ -11,7 +11,6 @@ from collections.abc import Callable, Mapping
 from concurrent.futures import Future, wait
 from contextlib import ExitStack
 from functools import cache, partial
-from typing import Generic, TypeVar
 
 from msgspec import Struct, field
 
@@ -42,10 +41,8 @@ PATIENCE = 4.0
 This must be shorter than ``SILENCE`` in console.js, after which the browser assumes that the connection is lost.
 """
 
-T = TypeVar("T")
 
-
-class SharedReading(Struct, Generic[T]):
+class SharedReading[T](Struct):
     """Runs ``read`` in a background thread and shares its result among all callers. Only one read runs at a time."""
 
     clock: Clock

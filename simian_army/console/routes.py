@@ -14,7 +14,7 @@ from functools import partial
 from http import HTTPStatus
 from itertools import islice
 from pathlib import Path
-from typing import TypeVar, cast
+from typing import cast
 from urllib.parse import urlencode
 
 from starlette.applications import Starlette
@@ -49,7 +49,6 @@ MAX_LINKS = 5
 """The maximum number of workload links on a report page."""
 
 MEDIA_TYPES = {".css": "text/css", ".js": "text/javascript", ".svg": "image/svg+xml"}
-T = TypeVar("T")
 
 
 class _Locked(HTTPException):
@@ -186,5 +185,5 @@ def _query(request: Request) -> Mapping[str, str]:
     return {name: value for name, value in request.query_params.items() if name != SECRET}
 
 
-async def _in_thread(work: Callable[[], T]) -> T:
+async def _in_thread[T](work: Callable[[], T]) -> T:
     return await asyncio.wrap_future(in_background(work))

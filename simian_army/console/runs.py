@@ -5,7 +5,6 @@ from __future__ import annotations
 from collections.abc import Callable, Iterable, Sequence
 from datetime import datetime
 from functools import lru_cache
-from typing import TypeAlias
 
 from simian_army.console.model import Answer, Console
 from simian_army.core.events import AuditEvent
@@ -40,7 +39,7 @@ class ShownRun(Value):
     did_nothing: bool
 
 
-RunReader: TypeAlias = Callable[[Iterable[str]], Sequence[ShownRun]]
+type RunReader = Callable[[Iterable[str]], Sequence[ShownRun]]
 
 
 def cached_reader(console: Console, size: int) -> RunReader:

@@ -4,7 +4,7 @@ from __future__ import annotations
 
 from collections.abc import Callable, Collection, Iterable, Iterator, Mapping, Sequence
 from datetime import datetime
-from typing import Any, Protocol, TypeAlias
+from typing import Any, Protocol
 
 from simian_army.core.attempts import Attempt
 from simian_army.core.events import AuditEvent, HeldFault, Phase
@@ -12,7 +12,7 @@ from simian_army.core.model import Decision, Halt
 from simian_army.core.reasons import Reason
 from simian_army.core.values import Value
 
-Recheck: TypeAlias = Callable[[Sequence[Attempt], Halt | None], Sequence[Decision]]
+type Recheck = Callable[[Sequence[Attempt], Halt | None], Sequence[Decision]]
 """A callback that rechecks limits, such as the budget, inside the transaction that records a new fault.
 
 It receives the ledger's recent faults and its current halt, if any, and returns the guards' decisions.

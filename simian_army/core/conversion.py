@@ -12,26 +12,23 @@ import threading
 from collections.abc import Hashable
 from functools import cache
 from types import UnionType
-from typing import Any, Protocol, TypeVar, overload
+from typing import Any, Protocol, overload
 
 import msgspec
-
-T = TypeVar("T")
-T_co = TypeVar("T_co", covariant=True)
 
 _preparing = threading.Lock()
 
 
-class Decoder(Hashable, Protocol[T_co]):
+class Decoder[T](Hashable, Protocol):
     """A JSON decoder for one type, as returned by ``create_decoder``."""
 
     @property
     def type(self) -> Any: ...
 
-    def decode(self, text: str | bytes | bytearray | msgspec.Raw, /) -> T_co: ...
+    def decode(self, text: str | bytes | bytearray | msgspec.Raw, /) -> T: ...
 
 
-def convert(data: object, kind: type[T]) -> T:
+def convert[T](data: object, kind: type[T]) -> T:
     """Convert plain data to the type ``kind``.
 
     Raises:
@@ -42,7 +39,7 @@ def convert(data: object, kind: type[T]) -> T:
     return msgspec.convert(data, prepared)  # noqa: TID251
 
 
-def decode(text: str | bytes, kind: type[T]) -> T:
+def decode[T](text: str | bytes, kind: type[T]) -> T:
     """Parse JSON as the type ``kind``.
 
     Raises:
@@ -52,7 +49,7 @@ def decode(text: str | bytes, kind: type[T]) -> T:
     return decoder.decode(text)
 
 
-def decode_yaml(text: str | bytes, kind: type[T]) -> T:
+def decode_yaml[T](text: str | bytes, kind: type[T]) -> T:
     """Parse YAML as the type ``kind``.
 
     Raises:
@@ -62,7 +59,7 @@ def decode_yaml(text: str | bytes, kind: type[T]) -> T:
 
 
 @overload
-def create_decoder(kind: type[T]) -> Decoder[T]: ...
+def create_decoder[T](kind: type[T]) -> Decoder[T]: ...
 @overload
 def create_decoder(kind: UnionType) -> Decoder[Any]: ...
 def create_decoder(kind: Any) -> Decoder[Any]:

@@ -8,7 +8,7 @@ import logging
 from collections.abc import Callable, Mapping, Sequence
 from datetime import UTC, datetime
 from enum import StrEnum
-from typing import Any, TypeAlias
+from typing import Any
 
 from msgspec import field
 
@@ -257,7 +257,7 @@ def _plain(value: object) -> object:
     return dict(value) if isinstance(value, Mapping) else repr(value)
 
 
-Listener: TypeAlias = Callable[[AuditEvent], None]
+Listener = Callable[[AuditEvent], None]
 
 
 def notify_all(event: AuditEvent, listeners: Sequence[Listener]) -> None:

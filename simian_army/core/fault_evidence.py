@@ -5,7 +5,7 @@ These types hold facts only. ``results/verdict.py`` decides what they mean.
 
 from __future__ import annotations
 
-from typing import Literal, TypeAlias
+from typing import Literal
 
 from simian_army.core.cloud_problems import CloudProblems
 from simian_army.core.delay_times import DelayTimes
@@ -20,22 +20,22 @@ from simian_army.core.restart_problems import RestartProblem
 from simian_army.core.retests import Retest, RetestEvidence
 from simian_army.core.values import Value
 
-ResultKind: TypeAlias = Literal["failed", "inconclusive", "not tested", "passed"]
+ResultKind = Literal["failed", "inconclusive", "not tested", "passed"]
 
-Qualifier: TypeAlias = Literal["", "lost requests", "not felt", "unmeasured"]
+Qualifier = Literal["", "lost requests", "not felt", "unmeasured"]
 """The limitation of a pass. Released versions reject any other value, so a new one needs its own field."""
 
 PARTLY_MEASURED = "partly measured"
 """The qualifier that is shown for a pass that rests only on callers, while a known caller was not measured."""
 
-Role: TypeAlias = Literal["target", "affected", "caller"]
+type Role = Literal["target", "affected", "caller"]
 """The target's workload (or the target, if it has none), another workload in the blast radius, or a client."""
 
-Recovery: TypeAlias = Literal["in time", "late", "unconfirmed", "not checked"]
+type Recovery = Literal["in time", "late", "unconfirmed", "not checked"]
 
-Ending: TypeAlias = Literal["as planned", "not as planned", "for harm", "not reverted", "maybe not injected"]
+type Ending = Literal["as planned", "not as planned", "for harm", "not reverted", "maybe not injected"]
 
-RequestError: TypeAlias = Literal["refused", "cut", "timed out", "error status", "other"]
+type RequestError = Literal["refused", "cut", "timed out", "error status", "other"]
 
 GAME_DAY_PROBE = "a game day's probe"
 """Stands for the probes of a game day in a ``SharedFailure``. The engine does not know their names."""

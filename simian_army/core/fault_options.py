@@ -7,7 +7,7 @@ from __future__ import annotations
 
 from collections.abc import Callable, Collection, Container, Iterable, Iterator, Mapping, Sequence
 from datetime import timedelta
-from typing import Protocol, Self, TypeAlias
+from typing import Protocol, Self
 
 from msgspec import field, to_builtins
 
@@ -46,7 +46,7 @@ STAYS = "the fault stays active until you revert it or restart the agent"
 Fault kinds that never end on their own use it as their ``without_agent`` attribute.
 """
 
-Permission: TypeAlias = tuple[str, str, str, str]
+type Permission = tuple[str, str, str, str]
 """A Kubernetes RBAC permission: verb, API group, resource and subresource."""
 
 

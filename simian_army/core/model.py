@@ -5,7 +5,7 @@ from __future__ import annotations
 import dataclasses
 from collections.abc import Iterable, Mapping, Sequence
 from datetime import datetime, timedelta
-from typing import Any, TypeAlias
+from typing import Any
 
 from msgspec import field
 
@@ -70,7 +70,7 @@ class Floor(Value):
     key: str = ""
 
 
-Json: TypeAlias = Mapping[str, Any]
+Json = Mapping[str, Any]
 """A JSON object. Its keys are strings, and its values must be plain JSON types."""
 
 NOTHING: Json = {}

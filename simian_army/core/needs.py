@@ -2,11 +2,11 @@
 
 from __future__ import annotations
 
-from typing import Literal, TypeAlias, get_args
+from typing import Literal, get_args
 
 from simian_army.core.values import Value
 
-NeedKind: TypeAlias = Literal[
+NeedKind = Literal[
     "impossible", "problem", "setting", "permission", "parameter", "label", "annotation", "waiver", "wait", "note"
 ]
 """The kind of obstacle to a fault.

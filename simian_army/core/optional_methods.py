@@ -6,7 +6,7 @@ For the optional attributes of fault kinds and guards, see ``fault_options.py`` 
 from __future__ import annotations
 
 from collections.abc import Callable, Collection, Mapping, Sequence
-from typing import Protocol, Self, TypeAlias, cast, runtime_checkable
+from typing import Protocol, Self, cast, runtime_checkable
 
 from simian_army.core.cloud_problems import CloudProblems
 from simian_army.core.model import Health, Needs, Pace, Selector, Target
@@ -110,8 +110,8 @@ class ReportsProblems(Protocol):
         ...
 
 
-Parts: TypeAlias = Callable[[Selector], Sequence[Selector]]
-GroupPace: TypeAlias = Callable[[Sequence[Target]], Pace | str | None]
+type Parts = Callable[[Selector], Sequence[Selector]]
+type GroupPace = Callable[[Sequence[Target]], Pace | str | None]
 
 
 class Survey(Protocol):

@@ -5,7 +5,7 @@ from __future__ import annotations
 from collections.abc import Callable, Iterator, Mapping, Sequence
 from contextlib import suppress
 from datetime import timedelta
-from typing import Annotated, Any, Literal, NamedTuple, TypeAlias, Union, get_args, get_origin
+from typing import Annotated, Any, Literal, NamedTuple, Union, get_args, get_origin
 
 from msgspec import Meta, ValidationError, json
 
@@ -26,7 +26,7 @@ _WORDS = {int: "whole number", float: "number", str: "string", bool: "`true` or 
 _CODE_PARAMS = frozenset({"argv", "command", "image", "script"})
 """Parameters that are assumed to run code, because a plug-in may be older than ``Param.runs_code``."""
 
-Order: TypeAlias = Literal["", "higher", "lower"]
+type Order = Literal["", "higher", "lower"]
 
 
 class Param(PublicValue):
@@ -157,7 +157,7 @@ def show(value: object) -> str:
     )
 
 
-Params: TypeAlias = Mapping[str, Param | str]
+type Params = Mapping[str, Param | str]
 """A fault kind's parameters by name. A parameter declared with only a description accepts any value."""
 
 

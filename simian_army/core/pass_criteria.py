@@ -2,11 +2,11 @@
 
 from __future__ import annotations
 
-from typing import Literal, TypeAlias
+from typing import Literal
 
 from simian_army.core.values import PublicValue
 
-Sign: TypeAlias = Literal[
+type Sign = Literal[
     "effect",
     "pod removed",
     "pod evicted",
@@ -22,7 +22,7 @@ Sign: TypeAlias = Literal[
 ]
 """A sign that a workload felt a fault. ``results/verdict.py`` defines each sign."""
 
-EffectSource: TypeAlias = Literal["observation", "injection", "injectors", "redirection", "restarts"]
+EffectSource = Literal["observation", "injection", "injectors", "redirection", "restarts"]
 """The sign that a fault's effect has begun. With ``restarts``, the delay begins once the callers were restarted."""
 
 

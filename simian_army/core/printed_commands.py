@@ -14,7 +14,7 @@ from importlib.util import find_spec
 from pathlib import Path
 from shlex import join, quote
 from shutil import which
-from typing import NamedTuple, TypeAlias
+from typing import NamedTuple
 
 from simian_army.core.remote_user import remote_user
 
@@ -54,7 +54,7 @@ It sets a policy under which the group continues to replace unhealthy instances 
 """
 
 
-CommandValue: TypeAlias = str | Sequence[str]
+type CommandValue = str | Sequence[str]
 """One or more arguments of a command."""
 
 PLUGIN = "kubectl simian"

@@ -10,7 +10,7 @@ from concurrent.futures import Future, ThreadPoolExecutor
 from datetime import datetime, timedelta
 from functools import cached_property, partial
 from random import Random
-from typing import Protocol, TypeAlias, runtime_checkable
+from typing import Protocol, runtime_checkable
 
 from simian_army.core.attempts import Attempt
 from simian_army.core.callers import KnownCallers
@@ -137,7 +137,7 @@ class Monkey(Protocol):
     def propose(self, candidates: Sequence[Target], rng: Random) -> Iterable[Fault | Finding]: ...
 
 
-BlastRadius: TypeAlias = Selector | Sequence[Selector] | None
+type BlastRadius = Selector | Sequence[Selector] | None
 """Selectors for everything that a fault affects in addition to its target, such as the pods on a node."""
 
 

@@ -2,14 +2,14 @@
 
 from __future__ import annotations
 
-from typing import Literal, TypeAlias
+from typing import Literal
 
 from simian_army.core.values import Value
 
-CountedBy: TypeAlias = Literal["proxy", "client", "server"]
+CountedBy = Literal["proxy", "client", "server"]
 """The party that counts requests. A server never sees the connections that it refuses."""
 
-RequestGap: TypeAlias = Literal[
+type RequestGap = Literal[
     "",
     "taken down",
     "prometheus down",
@@ -23,10 +23,10 @@ RequestGap: TypeAlias = Literal[
 ]
 """Why a Service's counters cannot show that a fault was harmless."""
 
-OutageState: TypeAlias = Literal["", "not seen to end", "continuing", "outlasted limit"]
+type OutageState = Literal["", "not seen to end", "continuing", "outlasted limit"]
 """The state of a Service's unusual errors when the measuring ended; empty if they had stopped, or there were none."""
 
-ProgressGap: TypeAlias = Literal["", "prometheus down", "no series", "idle", "missing scrape", "no survivor"]
+type ProgressGap = Literal["", "prometheus down", "no series", "idle", "missing scrape", "no survivor"]
 """Why a worker's progress was not measured."""
 
 

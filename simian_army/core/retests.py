@@ -2,14 +2,14 @@
 
 from __future__ import annotations
 
-from typing import Literal, TypeAlias
+from typing import Literal
 
 from simian_army.core.kubernetes.pods import ContainerExit
 from simian_army.core.pass_criteria import Sign
 from simian_army.core.probe_limits import RequiredLimits
 from simian_army.core.values import Value
 
-RetestState: TypeAlias = Literal["closed", "other experiment", "not reached", "not measured", "not passed", "other pod"]
+type RetestState = Literal["closed", "other experiment", "not reached", "not measured", "not passed", "other pod"]
 
 
 class EarlierFailure(Value, omit_defaults=True):

@@ -5,7 +5,7 @@ from __future__ import annotations
 import re
 from collections.abc import Iterable, Mapping, Sequence
 from difflib import get_close_matches
-from typing import Any, NamedTuple, TypeAlias
+from typing import Any, NamedTuple
 
 from simian_army.core.errors import UsageError
 from simian_army.core.model import Json, Selector, Target
@@ -14,7 +14,7 @@ from simian_army.core.printed_commands import simian
 from simian_army.core.text import counted, join_first, plural, quoted
 from simian_army.core.values import Value, replace
 
-Places: TypeAlias = Mapping[str, tuple[str, ...]]
+type Places = Mapping[str, tuple[str, ...]]
 """Where a target runs. Maps ``node``, ``zone`` and ``region`` to tuples of names.
 
 A target that spans several zones, for example, has several zone names, and one that is not in any zone has none. A

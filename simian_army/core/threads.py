@@ -11,7 +11,7 @@ from contextlib import contextmanager
 from contextvars import copy_context
 from functools import partial
 from queue import Empty, SimpleQueue
-from typing import Any, Protocol, TypeVar
+from typing import Any, Protocol
 
 from msgspec import Struct, field
 
@@ -30,15 +30,13 @@ IDLE = 10.0
 BACKGROUND_ERROR = "a background task failed"
 """The message with which ``run_logged`` logs an exception."""
 
-T = TypeVar("T")
-
 
 def start_thread(work: Callable[[], None]) -> None:
     """Run ``work`` in a daemon thread, so that a hang does not keep the process alive."""
     threading.Thread(target=work, daemon=True).start()
 
 
-def in_background(work: Callable[[], T]) -> Future[T]:
+def in_background[T](work: Callable[[], T]) -> Future[T]:
     """Run ``work`` in a daemon thread with the caller's context variables, and return a future for its result."""
     result: Future[T] = Future()
     result.set_running_or_notify_cancel()  # so that a caller who stops waiting cannot cancel it
@@ -83,7 +81,7 @@ class Executor:
         """Wait up to ``seconds`` for all of these futures."""
         wait(futures, seconds)
 
-    def call(self, work: Callable[[], T], seconds: float) -> T:
+    def call[T](self, work: Callable[[], T], seconds: float) -> T:
         """Return the result of work that may hang, or raise ``TimeoutError`` after ``seconds``."""
         result: Future[T] = Future()
         self.start(partial(_resolve, result, work))
@@ -117,7 +115,7 @@ class TimeLimited:
         self._has_thread = False
         self._latest: Future[Any] | None = None
 
-    def do(self, work: Callable[[], T]) -> T:
+    def do[T](self, work: Callable[[], T]) -> T:
         """Call ``work`` and return its result.
 
         Raises:
@@ -169,7 +167,7 @@ class TimeLimited:
             return True
 
 
-def _resolve(result: Future[T], work: Callable[[], T]) -> None:
+def _resolve[T](result: Future[T], work: Callable[[], T]) -> None:
     try:
         result.set_result(work())
     except BaseException as error:  # noqa: BLE001 - the future passes it on; even sys.exit() must not end the thread

@@ -5,11 +5,9 @@ from __future__ import annotations
 import dataclasses
 from collections.abc import Callable, Container, Iterable, Iterator, Mapping
 from functools import cache
-from typing import TYPE_CHECKING, Any, ClassVar, Protocol, TypeVar, dataclass_transform
+from typing import TYPE_CHECKING, Any, ClassVar, Protocol, dataclass_transform
 
 from msgspec import NODEFAULT, Struct, field, structs
-
-V = TypeVar("V")
 
 
 @dataclass_transform(frozen_default=True, field_specifiers=(field,))
@@ -61,7 +59,7 @@ class PublicValue(Value):
         __dataclass_params__ = _FromDataclass()
 
 
-def replace(value: V, /, **changes: Any) -> V:
+def replace[V](value: V, /, **changes: Any) -> V:
     """Return a copy of a ``Struct`` or a dataclass with these fields changed."""
     if isinstance(value, Struct):
         return structs.replace(value, **changes)
@@ -72,7 +70,7 @@ class Names(Iterable[str], Container[str], Protocol):
     """The collection of keys that a ``LazyMapping`` may contain."""
 
 
-class LazyMapping(Mapping[str, V]):
+class LazyMapping[V](Mapping[str, V]):
     """A read-only mapping that computes each value on first access by calling ``make(name)``.
 
     If ``make`` returns None, the key is treated as missing.

@@ -8,7 +8,6 @@ from __future__ import annotations
 
 from collections.abc import Callable, Sequence
 from itertools import accumulate
-from typing import TypeAlias
 
 from msgspec import Struct
 
@@ -56,7 +55,7 @@ class Minute(Value):
     shared_errors: float = 0.0
 
 
-ReadMinutes: TypeAlias = Callable[[Period], Sequence[Minute]]
+type ReadMinutes = Callable[[Period], Sequence[Minute]]
 """Returns a period's minutes that have any data point, oldest first, or raises ``PlatformError``."""
 
 

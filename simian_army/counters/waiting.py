@@ -2,8 +2,6 @@
 
 from __future__ import annotations
 
-from typing import TypeAlias
-
 from msgspec import Struct
 
 from simian_army.core.real_work import UserRequests, WorkerProgress
@@ -24,7 +22,7 @@ READ_EVERY = 1.0
 RETRY_AFTER = 5.0
 """The seconds before a failed read is repeated."""
 
-Counted: TypeAlias = UserRequests | WorkerProgress
+type Counted = UserRequests | WorkerProgress
 
 
 class WaitLimits(Value):

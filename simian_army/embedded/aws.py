@@ -10,7 +10,7 @@ from collections.abc import Callable, Iterable
 from contextlib import suppress
 from functools import cache, partial
 from http import HTTPStatus
-from typing import TYPE_CHECKING, Any, TypeVar
+from typing import TYPE_CHECKING, Any
 
 from simian_army.core.errors import UsageError
 from simian_army.core.printed_commands import installation
@@ -38,7 +38,6 @@ _READS = ("Describe", "Get", "List", "AssumeRole")
 _AMIS = "MOTO_EC2_LOAD_DEFAULT_AMIS"
 _RESET_TIMEOUT = 10  # seconds
 
-A = TypeVar("A", bound=Addition)
 Env = dict[str, Any]
 App = Callable[[Env, Any], Iterable[bytes]]
 
@@ -108,7 +107,7 @@ class CloudServer(EmbeddedServer):
             self.asked.clear()
             self.additions[:] = [addition() for addition in ADDITIONS]
 
-    def addition(self, kind: type[A]) -> A:
+    def addition[A: Addition](self, kind: type[A]) -> A:
         """Return the server's moto extension of type ``kind``, so that a test can inspect or change its state."""
         return next(each for each in self.additions if isinstance(each, kind))
 

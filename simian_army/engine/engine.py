@@ -10,7 +10,6 @@ from __future__ import annotations
 from collections.abc import Callable, Collection, Sequence
 from datetime import datetime
 from functools import partial
-from typing import TypeAlias
 
 from msgspec import field
 
@@ -47,13 +46,13 @@ from simian_army.engine.record import (
 )
 from simian_army.engine.select import SelectedFaults, new_run, only_announced, select_targets
 
-ShowWarnings: TypeAlias = Callable[[Target, Sequence[str]], None]
-Check: TypeAlias = Callable[[Fault, Collection[str]], CheckedFault]
+type ShowWarnings = Callable[[Target, Sequence[str]], None]
+type Check = Callable[[Fault, Collection[str]], CheckedFault]
 """Checks a fault again after its baseline, given the callers whose routes succeeded."""
 
-Plan: TypeAlias = Callable[[ConfiguredMonkey, CheckedFault, Collection[str] | None], CheckedFault]
+Plan = Callable[[ConfiguredMonkey, CheckedFault, Collection[str] | None], CheckedFault]
 
-ListNeeds: TypeAlias = Callable[[ConfiguredMonkey, Neighbours, CheckedFault], CheckedFault]
+type ListNeeds = Callable[[ConfiguredMonkey, Neighbours, CheckedFault], CheckedFault]
 
 UNMEASURED_RETEST = (
     "a pass would not close the failure, because {} failed then, and cannot be measured from here now; restore it, "

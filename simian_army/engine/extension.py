@@ -11,7 +11,6 @@ import threading
 from collections.abc import Callable, Mapping, Sequence
 from concurrent.futures import Future, wait
 from functools import partial
-from typing import TypeVar
 
 from msgspec import Struct
 
@@ -31,8 +30,6 @@ OBJECTION_LIMIT = 2.0
 
 RESULT_LIMIT = 10.0
 """Seconds to wait for a hook that contributes to a result. These hooks only compute, so this is generous."""
-
-T = TypeVar("T")
 
 
 class Collected(Value):
@@ -128,7 +125,7 @@ class Hooks(Struct):
         return _within_limit(partial(self.extension.add_details, data, measured), data)
 
 
-def unless_stopping(hook: Callable[[], T], stopping: threading.Event, *, default: T) -> T:
+def unless_stopping[T](hook: Callable[[], T], stopping: threading.Event, *, default: T) -> T:
     """Return a hook's result, or ``default`` if the process stops first. The final reverts wait for each run to end."""
     pending = in_background(hook)
     while not wait([pending], 0.5).done:
@@ -137,7 +134,7 @@ def unless_stopping(hook: Callable[[], T], stopping: threading.Event, *, default
     return pending.result()
 
 
-def _within_limit(hook: Callable[[], T], default: T) -> T:
+def _within_limit[T](hook: Callable[[], T], default: T) -> T:
     try:
         return in_background(hook).result(RESULT_LIMIT)
     except Exception:  # whatever fails, the fault's end must be recorded

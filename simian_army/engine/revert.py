@@ -4,7 +4,7 @@ from __future__ import annotations
 
 from collections import defaultdict
 from collections.abc import Callable, Iterable, Sequence
-from typing import Protocol, TypeAlias, TypeVar
+from typing import Protocol
 
 from simian_army.core.clock import Clock
 from simian_army.core.errors import Forbidden, Gone, PlatformError, SimianError
@@ -45,7 +45,7 @@ _NOT_HELD_THROUGHOUT = frozenset(
 """The endings after which the fault may never have been injected, or another process may have reverted it."""
 
 
-FaultUpdate: TypeAlias = tuple[OpenFault, Phase, EndData]
+type FaultUpdate = tuple[OpenFault, Phase, EndData]
 """A state change to record in the ledger, as ``(fault, new phase, event data)``."""
 
 
@@ -57,10 +57,7 @@ class RevertibleFault(Protocol):
     alone: bool
 
 
-F = TypeVar("F", bound=RevertibleFault)
-
-
-def batches(faults: Iterable[F], kinds: FaultKinds) -> list[list[F]]:
+def batches[F: RevertibleFault](faults: Iterable[F], kinds: FaultKinds) -> list[list[F]]:
     """Batch faults by kind and scope, if their kind supports batch reverts.
 
     Faults with the fewest failed reverts come first, so that a fault whose revert always fails does not hold up the

@@ -5,7 +5,7 @@ from __future__ import annotations
 import json
 from collections.abc import Callable, Collection, Hashable, Iterable, Mapping, Sequence
 from functools import partial
-from typing import Any, TypeVar
+from typing import Any
 
 from msgspec import Struct, field
 
@@ -14,8 +14,6 @@ from simian_army.core.model import Evidence, Fault, Health, Identity, Json, Mark
 from simian_army.core.protocols import FaultKind, Platform
 from simian_army.core.resilience.model import ResilienceReport
 from simian_army.core.values import Value, replace
-
-Response = TypeVar("Response")
 
 
 class CachedPlatform(Struct):
@@ -33,7 +31,7 @@ class CachedPlatform(Struct):
     def name(self) -> str:
         return self.platform.name
 
-    def once(self, key: Hashable, read: Callable[[], Response]) -> Response:
+    def once[Response](self, key: Hashable, read: Callable[[], Response]) -> Response:
         """Call ``read`` once per ``key``. Later calls return the cached result or raise the cached error."""
         if key not in self._responses:
             try:
@@ -123,7 +121,7 @@ class PreparedFault(Value):
         planned = self.cached_platform.once(self._key("tests", fault), lambda: self._unless_held(plan, fault))
         return planned or ResilienceReport(fault.target.group, "", (), time_limit=fault.hold.total_seconds())
 
-    def _unless_held(self, read: Callable[[Fault], Response], fault: Fault) -> Response | None:
+    def _unless_held[Response](self, read: Callable[[Fault], Response], fault: Fault) -> Response | None:
         """Call ``read``. Return None if it refuses a target that has an active fault, because that fault will end."""
         try:
             return read(fault)

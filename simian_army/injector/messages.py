@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 from ipaddress import ip_address
-from typing import Annotated, Literal, TypeAlias
+from typing import Annotated, Literal
 
 from msgspec import Meta, Struct
 
@@ -28,7 +28,7 @@ LONGEST_SECONDS = 3000
 LONGEST_DELAY_MS = 10_000
 """A revert has to wait for the delayed packets, and a halt should not take much longer than this."""
 
-State: TypeAlias = Literal["active", "expired", "stopped", "pod gone", "failed"]
+State = Literal["active", "expired", "stopped", "pod gone", "failed"]
 
 
 class InjectorSpec(Struct, frozen=True, forbid_unknown_fields=True, omit_defaults=True):

@@ -4,7 +4,6 @@ from __future__ import annotations
 
 import math
 from collections.abc import Sequence
-from typing import TypeAlias
 
 from simian_army.core.values import Value, replace
 from simian_army.judge.differences import (
@@ -53,7 +52,7 @@ CAUTION = 2.0
 ENDED = 4
 ENDED_SHARE = 0.05
 
-Pairs: TypeAlias = Sequence[tuple[float, float]]
+type Pairs = Sequence[tuple[float, float]]
 """Pairs of values measured at the same time: one on the affected pods or instances, and one on the unaffected ones."""
 
 

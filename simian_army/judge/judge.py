@@ -19,7 +19,6 @@ import math
 import sys
 from collections import Counter, defaultdict
 from collections.abc import Iterable, Iterator, Sequence
-from typing import TypeAlias
 
 from simian_army.core.values import Value, replace
 from simian_army.judge.baseline import Baseline, baseline
@@ -47,7 +46,7 @@ PAST_LIMIT = 2  # consecutive samples beyond a metric's hard limit that stop the
 MOST_TESTED = 2000
 """Longer series are averaged in blocks for the sequential test, whose cost is quadratic in its number of samples."""
 
-Counted: TypeAlias = Sequence[tuple[Metric, MetricResult]]
+type Counted = Sequence[tuple[Metric, MetricResult]]
 
 
 class Judge:

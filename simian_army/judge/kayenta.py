@@ -13,14 +13,14 @@ import math
 import statistics
 from collections import Counter, defaultdict
 from collections.abc import Collection, Mapping, Sequence
-from typing import Literal, TypeAlias
+from typing import Literal
 
 from simian_army.core.text import decimal_text
 from simian_army.core.values import Value, replace
 from simian_army.judge.differences import is_number
 from simian_army.judge.model import Judgement, Metric, MetricResult, MetricStatus, Rules, Series, Verdict
 
-Label: TypeAlias = Literal["Pass", "High", "Low", "Nodata", "NodataFailMetric"]
+type Label = Literal["Pass", "High", "Low", "Nodata", "NodataFailMetric"]
 
 
 class Options(Value):

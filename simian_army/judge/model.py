@@ -8,15 +8,15 @@ from __future__ import annotations
 
 import math
 from collections.abc import Sequence
-from typing import Literal, TypeAlias
+from typing import Literal
 
 from simian_army.core.values import Value
 
-Role: TypeAlias = Literal["guard", "scored", "info"]
-MetricStatus: TypeAlias = Literal["ok", "harmed", "inconclusive", "missing"]
-StopCause: TypeAlias = Literal["harm", "limit", "no data", "contaminated", "score"]
-Verdict: TypeAlias = Literal["pass", "fail", "inconclusive"]
-Series: TypeAlias = Sequence[float | None]
+Role = Literal["guard", "scored", "info"]
+type MetricStatus = Literal["ok", "harmed", "inconclusive", "missing"]
+type StopCause = Literal["harm", "limit", "no data", "contaminated", "score"]
+Verdict = Literal["pass", "fail", "inconclusive"]
+Series = Sequence[float | None]
 
 PROVES_HARM: frozenset[StopCause] = frozenset({"harm", "limit", "score"})
 """If a metric comparison stops early for one of these reasons, the fault is considered harmful.

@@ -7,13 +7,13 @@ from abc import ABC, abstractmethod
 from collections.abc import Iterator, Sequence
 from contextlib import AbstractContextManager, contextmanager, nullcontext, suppress
 from pathlib import Path
-from typing import Any, ClassVar, Literal, TypeAlias
+from typing import Any, ClassVar, Literal
 from urllib.parse import quote, quote_plus
 
 from simian_army.core.errors import AlreadyThere, LedgerError
 from simian_army.core.log import mask_secrets
 
-Row: TypeAlias = dict[str, Any]
+type Row = dict[str, Any]
 """A row's values by column name."""
 
 MAX_CONNECTIONS = 16

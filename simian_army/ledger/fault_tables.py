@@ -11,7 +11,6 @@ from __future__ import annotations
 
 from collections.abc import Iterable, Sequence
 from contextlib import suppress
-from typing import TypeAlias
 
 from simian_army.core.analyses import WORKLOAD_ANALYSED, is_analysed
 from simian_army.core.attempts import StoppedGroup
@@ -21,12 +20,12 @@ from simian_army.core.payloads.results import AnalysisData, OutcomeData
 from simian_army.ledger.database import Connection, Row
 from simian_army.ledger.rows import FaultStep, from_row, step_of
 
-FaultKey: TypeAlias = tuple[str, str]
+type FaultKey = tuple[str, str]
 """A fault's identity in the ledger: ``(run id, target id)``."""
 
 RELEVANT_PHASES = frozenset({Phase.INTENDED, Phase.DENIED, Phase.JUDGED, Phase.ANALYSED})
 
-OutcomeRows: TypeAlias = dict[tuple[str, str], tuple[int, int]]
+type OutcomeRows = dict[tuple[str, str], tuple[int, int]]
 """The contents of the outcomes table, keyed by ``(run id, target id)``.
 
 Each value is ``(seq, judged)``: the ledger row numbers of the fault's INTENDED and JUDGED events. ``judged`` is 0 if

@@ -4,7 +4,6 @@ from __future__ import annotations
 
 from collections.abc import Callable, Iterator, Mapping, Sequence
 from contextlib import suppress
-from typing import TypeAlias
 
 from simian_army.core.errors import LedgerError, UsageError
 from simian_army.ledger.database import Connection, Row
@@ -13,7 +12,7 @@ from simian_army.ledger.ledger import SqlLedger
 from simian_army.ledger.lost_rows import check_head
 from simian_army.ledger.verify import find_problems
 
-Progress: TypeAlias = Callable[[int], None]
+type Progress = Callable[[int], None]
 """A progress callback, called with the number of events copied so far."""
 
 TABLES: Mapping[str, Sequence[str]] = {

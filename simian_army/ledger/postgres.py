@@ -22,7 +22,7 @@ import threading
 from collections.abc import Callable, Generator, Iterator, Sequence
 from contextlib import AbstractContextManager, closing, contextmanager, suppress
 from functools import cache, partial
-from typing import Any, TypeVar
+from typing import Any
 
 import psycopg
 from psycopg import IsolationLevel
@@ -67,8 +67,6 @@ _USE_SPACE = "CREATE TEMPORARY TABLE simian_space AS SELECT repeat('x', 1000) FR
 
 SQL cannot report the free space, and a smaller write may fit into an existing page.
 """
-
-T = TypeVar("T")
 
 
 class PostgresConnection(Connection):
@@ -204,7 +202,7 @@ class TimeLimit(threading.local):
         """Return how many more seconds a call may wait, at most ``TIMEOUT``."""
         return min(TIMEOUT, self._deadline - self._clock.monotonic())
 
-    def watch(self, steps: Generator[Any, Any, T]) -> Generator[Any, Any, T]:
+    def watch[T](self, steps: Generator[Any, Any, T]) -> Generator[Any, Any, T]:
         """Enforce the timeout on a psycopg operation.
 
         ``steps`` is the operation's generator, which yields whenever it waits for the server.

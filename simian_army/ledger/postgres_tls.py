@@ -11,15 +11,13 @@ from collections.abc import Callable
 from contextlib import ExitStack, suppress
 from pathlib import Path
 from tempfile import NamedTemporaryFile
-from typing import Any, TypeVar
-
-T = TypeVar("T")
+from typing import Any
 
 _TRUSTED_FOR_SERVERS = bytes.fromhex("300c300a06082b06010505070301")
 """The bytes that `openssl x509 -addtrust serverAuth` appends to a certificate."""
 
 
-def connect_with_intermediate_cas(connect: Callable[..., T], /, **options: Any) -> T:
+def connect_with_intermediate_cas[T](connect: Callable[..., T], /, **options: Any) -> T:
     """Call ``connect`` with these libpq options. If ``sslrootcert`` lacks a CA's issuer, pass a copy that trusts it."""
     ca_file = options.get("sslrootcert") or os.environ.get("PGSSLROOTCERT")
     with ExitStack() as stack:

@@ -16,7 +16,7 @@ from contextlib import contextmanager, suppress
 from dataclasses import dataclass
 from datetime import timedelta
 from functools import cache
-from typing import TypeAlias, cast
+from typing import cast
 
 from msgspec import Struct, field
 
@@ -74,9 +74,9 @@ LONGEST_DRAIN = 150.0
 SMALLEST_SHARE = 0.1
 """If fewer backends are slow, the expected number of slow requests is within a busy node's noise."""
 
-FindCallerTraffic: TypeAlias = Callable[[Run, Fault], Iterable[RequestSource | Reason]]
+type FindCallerTraffic = Callable[[Run, Fault], Iterable[RequestSource | Reason]]
 
-Outage: TypeAlias = tuple[Target, str, str]
+Outage = tuple[Target, str, str]
 """A fault's target, a probe that has failed, and that probe's workload, if any."""
 
 

@@ -4,7 +4,7 @@ from __future__ import annotations
 
 from collections.abc import Sequence
 from math import inf
-from typing import Literal, TypeAlias
+from typing import Literal
 
 from simian_army.core.fault_options import FaultOptions
 from simian_army.core.model import Fault
@@ -12,7 +12,7 @@ from simian_army.core.pass_criteria import EffectSource, PassCriteria
 from simian_army.core.values import Value, replace
 from simian_army.results.requests import SentRequest
 
-Milestone: TypeAlias = Literal["intended", "redirecting", "injected", "took effect", "observed", "reverting", "ended"]
+type Milestone = Literal["intended", "redirecting", "injected", "took effect", "observed", "reverting", "ended"]
 
 EFFECT_MARGIN = 5.0
 """The seconds before a reported effect that the baseline leaves out. Reports lag, and a node's clock may be ahead."""

@@ -14,7 +14,7 @@ import threading
 from collections import Counter
 from collections.abc import Iterable, Mapping, Sequence
 from datetime import datetime
-from typing import NamedTuple, TypeAlias
+from typing import NamedTuple
 
 from msgspec import Struct, field
 
@@ -36,7 +36,7 @@ SHOWN_AFTER = 120.0
 Without this delay, a short fault could start and end between two Prometheus scrapes.
 """
 
-FaultKey: TypeAlias = tuple[str, str]
+type FaultKey = tuple[str, str]
 """Identifies a fault by its run ID and target ID."""
 
 

@@ -4,7 +4,7 @@ from __future__ import annotations
 
 import re
 from collections.abc import Mapping, Sequence
-from typing import TYPE_CHECKING, TypeAlias
+from typing import TYPE_CHECKING
 
 from simian_army.core.model import Target
 from simian_army.core.text import check_length, quoted, suggest
@@ -79,7 +79,7 @@ class Placeholder(Value):
         return value.replace(self.quote, f"\\{self.quote}")
 
 
-Part: TypeAlias = str | Placeholder
+type Part = str | Placeholder
 
 
 class Query(Value):

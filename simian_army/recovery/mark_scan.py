@@ -8,7 +8,6 @@ from __future__ import annotations
 
 from collections.abc import Collection, Iterable, Mapping, Sequence
 from contextlib import suppress
-from typing import TypeAlias
 
 from msgspec import field
 
@@ -26,7 +25,7 @@ from simian_army.engine.record import mark_of
 from simian_army.recovery.ledger_warnings import LedgerWarning
 from simian_army.recovery.orphans import MARK, FaultStatus, OrphanedFault, Orphans, run_of_mark
 
-MarkedTarget: TypeAlias = tuple[Target, Mark | None]
+type MarkedTarget = tuple[Target, Mark | None]
 """A target and its mark (the signed record of its active fault).
 
 The mark is None if its signature is not valid for this fleet and target.

@@ -10,7 +10,6 @@ import threading
 from collections.abc import Sequence
 from contextlib import suppress
 from datetime import datetime, timedelta
-from typing import TypeAlias
 
 from msgspec import Struct, field
 
@@ -45,7 +44,7 @@ OVERLAP = timedelta(hours=1)
 SETTLE_INTERVAL = 0.1
 SETTLE_TIMEOUT = 10.0
 
-FaultKey: TypeAlias = tuple[str, str]
+type FaultKey = tuple[str, str]
 """The run ID and target ID, which identify a fault."""
 
 

@@ -4,7 +4,7 @@ from __future__ import annotations
 
 from collections.abc import Callable, Sequence
 from functools import partial
-from typing import TYPE_CHECKING, TypeAlias
+from typing import TYPE_CHECKING
 
 from simian_army.core.clock import Clock, wait_until
 from simian_army.core.errors import SimianError
@@ -22,7 +22,7 @@ POLL_INTERVAL = 1.0  # seconds
 AGENT_SHARE = 0.3
 """The fraction of the uninstall timeout that is spent waiting for the agent to revert its own faults."""
 
-Report: TypeAlias = Callable[[str], None]
+type Report = Callable[[str], None]
 """A callback that reports each completed step to the user."""
 
 

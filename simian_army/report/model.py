@@ -8,7 +8,7 @@ from __future__ import annotations
 
 from collections.abc import Iterable, Mapping, Sequence
 from datetime import date, datetime
-from typing import Literal, TypeAlias, TypeVar
+from typing import Literal
 
 from msgspec import field
 
@@ -26,7 +26,7 @@ from simian_army.results.model import Result, ResultKind
 from simian_army.results.requests import RequestTotals
 from simian_army.results.view import RunStage
 
-Status: TypeAlias = Literal["failed", "inconclusive", "passed", "skipped"]
+Status = Literal["failed", "inconclusive", "passed", "skipped"]
 
 WHOLE_DAY = "Steady state throughout the game day"
 """The title of the report section that covers a whole game day. Every other section covers one step."""
@@ -61,10 +61,7 @@ STATUS_OF_METRIC: Mapping[MetricStatus, Status] = {
 """Maps the result of a metric comparison to a report status."""
 
 
-T = TypeVar("T")
-
-
-def distinct(values: Iterable[T]) -> list[T]:
+def distinct[T](values: Iterable[T]) -> list[T]:
     """Return the values in order, without duplicates. Unlike a set, this works for unhashable values."""
     found: list[T] = []
     found.extend(value for value in values if value not in found)

@@ -9,7 +9,6 @@ import unicodedata
 from collections import defaultdict
 from collections.abc import Iterable, Iterator, Mapping, Sequence
 from datetime import datetime
-from typing import TypeAlias
 
 from simian_army.core.analyses import is_analysis
 from simian_army.core.events import AuditEvent, EventFactory, Phase, Run, target_name
@@ -32,7 +31,7 @@ The event is recorded as FOUND rather than ANALYSED, because ANALYSED would have
 workloads that failed in the run.
 """
 
-CausesByRun: TypeAlias = Mapping[str, Sequence[Cause]]
+type CausesByRun = Mapping[str, Sequence[Cause]]
 
 
 def done_event(event_factory: EventFactory, run: Run, cause: Cause, reason: str) -> AuditEvent:

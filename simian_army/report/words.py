@@ -8,7 +8,6 @@ from __future__ import annotations
 from collections import Counter
 from collections.abc import Iterable, Iterator, Mapping, Sequence
 from datetime import datetime, timedelta
-from typing import TypeAlias
 from xml.etree.ElementTree import Element
 
 from simian_army.core.events import Phase
@@ -356,7 +355,7 @@ def _moments(fault: InjectedFault) -> Iterator[tuple[datetime, str]]:
             yield recovered, f"{fault.target} recovered {duration_text(fault.recovery_seconds)} after the fault ended"
 
 
-Child: TypeAlias = "Element | str | None"
+type Child = Element | str | None
 
 
 def element(tag: str, *children: Child, **attributes: object) -> Element:

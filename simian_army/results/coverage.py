@@ -9,7 +9,7 @@ from collections import Counter, defaultdict
 from collections.abc import Iterable, Iterator, Mapping, Sequence
 from datetime import datetime, timedelta
 from functools import cached_property
-from typing import Any, Literal, TypeAlias
+from typing import Any, Literal
 
 from msgspec import to_builtins
 
@@ -28,7 +28,7 @@ from simian_army.results.resilience.closing import UNRECORDED
 from simian_army.results.resilience.history import OpenWeakness, PastTest, WorkloadTests
 from simian_army.results.resilience.self_reports import SelfReport
 
-State: TypeAlias = Literal["failed", "passed", "outdated", "inconclusive", "denied", "never run"]
+type State = Literal["failed", "passed", "outdated", "inconclusive", "denied", "never run"]
 
 STATES: Sequence[State] = ("failed", "passed", "outdated", "inconclusive", "denied", "never run")
 """The possible states of a cell in the coverage table.

@@ -4,7 +4,6 @@ from __future__ import annotations
 
 from collections.abc import Callable, Iterator, Mapping, Sequence
 from datetime import timedelta
-from typing import TypeAlias
 
 from simian_army.core.events import Phase
 from simian_army.core.payloads.faults import EndData
@@ -88,7 +87,7 @@ def _tests_result(fault: FaultRecord) -> Result:
     return result("inconclusive", f"the tests were stopped before they finished: {why}", "cut short")
 
 
-Problems: TypeAlias = Iterator[tuple[str, str]]
+type Problems = Iterator[tuple[str, str]]
 """The problems found with a fault, each as a ``(state, reason)`` pair."""
 
 

@@ -8,7 +8,7 @@ from __future__ import annotations
 
 from collections.abc import Callable, Iterable, Iterator, Mapping, Sequence
 from contextlib import suppress
-from typing import Any, Literal, Protocol, TypeAlias, runtime_checkable
+from typing import Any, Literal, Protocol, runtime_checkable
 
 import msgspec
 
@@ -19,10 +19,10 @@ from simian_army.core.text import decimal_text
 from simian_army.core.values import Value
 from simian_army.results.requests import RequestSecond, RequestTotals
 
-Stage: TypeAlias = Literal["before", "during", "after"]
+type Stage = Literal["before", "during", "after"]
 
 STAGES: Sequence[Stage] = ("before", "during", "after")
-SteadyStateResult: TypeAlias = Literal["held", "broken", "inconclusive"]
+type SteadyStateResult = Literal["held", "broken", "inconclusive"]
 
 JUDGE = "judge"
 """The probe name under which metric comparisons (affected group versus control group) are recorded."""
@@ -77,7 +77,7 @@ class Answer(Value):
     caveat: str = ""
 
 
-Measure: TypeAlias = Callable[[Sequence[Target]], Sequence[Answer]]
+type Measure = Callable[[Sequence[Target]], Sequence[Answer]]
 """A function that runs each steady-state probe once and returns the results.
 
 It takes the faults' targets, which are used to fill in placeholders in the probes' queries.

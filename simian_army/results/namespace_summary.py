@@ -8,7 +8,7 @@ from __future__ import annotations
 
 from collections.abc import Iterator, Mapping, Sequence
 from datetime import datetime
-from typing import Annotated, Any, Literal, TypeAlias, TypeVar
+from typing import Annotated, Any, Literal
 
 import msgspec
 from msgspec import NODEFAULT, Meta, field, structs
@@ -45,10 +45,10 @@ _OptInLabel = Annotated[str, Meta(pattern=r"\A(simian-army/[a-z0-9][a-z0-9._-]{0
 _Time = Annotated[datetime, Meta(tz=True)]
 _Count = Annotated[int, Meta(ge=0, le=10**9)]
 
-Role: TypeAlias = Literal["target", "affected", "caller", "indirect-caller"]
+type Role = Literal["target", "affected", "caller", "indirect-caller"]
 """How a fault reached a workload: as its target, indirectly such as through a node, or through a dependency."""
 
-FaultResult: TypeAlias = Literal["passed", "failed", "inconclusive", "not tested", "running"]
+type FaultResult = Literal["passed", "failed", "inconclusive", "not tested", "running"]
 
 
 class Screening(Value, omit_defaults=True):
@@ -207,9 +207,6 @@ class NamespaceSummary(Value):
     texts: Mapping[str, str] = field(default_factory=dict)
 
 
-_Entry = TypeVar("_Entry", Screening, Consent, Plan, PendingFault, Failure, Denial, PastFault)
-
-
 def encode_summary(summary: NamespaceSummary, code_texts: Mapping[str, str]) -> str:
     """Return the summary as JSON of at most ``MAX_SIZE`` bytes, with the texts of the codes that it uses.
 
@@ -256,14 +253,18 @@ def check_time(moment: datetime | None) -> None:
         raise ValueError("invalid time")
 
 
-def _valid_workload(workload: WorkloadSummary) -> WorkloadSummary | None:
+def _valid_workload(
+    workload: WorkloadSummary,
+) -> WorkloadSummary | None:
     """Return a workload without its invalid values, or None if its kind or name is invalid."""
     name = f"{workload.kind}/{workload.name}"
     if not _is_valid(WorkloadSummary(workload.kind, workload.name), WorkloadSummary):
         warn("omitted a workload from the summary", workload=name, why="its kind or name is invalid")
         return None
 
-    def valid_entries(entries: Sequence[_Entry]) -> tuple[_Entry, ...]:
+    def valid_entries[Entry: (Screening, Consent, Plan, PendingFault, Failure, Denial, PastFault)](
+        entries: Sequence[Entry],
+    ) -> tuple[Entry, ...]:
         return tuple(valid for entry in entries if (valid := _valid_entry(entry, name)))
 
     return replace(
@@ -281,7 +282,9 @@ def _valid_workload(workload: WorkloadSummary) -> WorkloadSummary | None:
     )
 
 
-def _valid_entry(entry: _Entry, workload: str) -> _Entry | None:
+def _valid_entry[Entry: (Screening, Consent, Plan, PendingFault, Failure, Denial, PastFault)](
+    entry: Entry, workload: str
+) -> Entry | None:
     """Return an entry with its invalid optional fields blanked, or None if a required field is invalid."""
     if _is_valid(entry, type(entry)):
         return entry

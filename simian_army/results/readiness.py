@@ -6,7 +6,7 @@ import json
 import re
 from collections.abc import Iterable, Iterator, Mapping, Sequence
 from datetime import datetime
-from typing import Any, Literal, Protocol, TypeAlias
+from typing import Any, Literal, Protocol
 
 from msgspec import to_builtins
 
@@ -25,7 +25,7 @@ from simian_army.results.model import sentence
 from simian_army.results.resilience.history import WorkloadTests, summarize_tests
 from simian_army.results.waits import ReleaseWait, groups_in, read_waits, target_in
 
-Answer: TypeAlias = Literal["ready", "not ready", "unknown"]
+type Answer = Literal["ready", "not ready", "unknown"]
 
 EXIT_CODES: Mapping[Answer, int] = {"ready": 0, "not ready": 3, "unknown": 4}
 

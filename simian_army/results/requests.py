@@ -5,15 +5,15 @@ from __future__ import annotations
 from collections.abc import Iterable, Iterator, Sequence
 from itertools import groupby
 from math import ceil
-from typing import Literal, TypeAlias
+from typing import Literal
 
 from simian_army.core.fault_evidence import RequestError
 from simian_army.core.times import TimeForm, format_time
 from simian_army.core.values import Value
 
-Unit: TypeAlias = Literal["requests", "connections"]
+type Unit = Literal["requests", "connections"]
 
-Pace: TypeAlias = Literal["baseline", "burst", "single", "limited"]
+type Pace = Literal["baseline", "burst", "single", "limited"]
 """Why a request was sent: for the baseline, at the high rate, or as a sample's only request.
 
 That request is ``limited`` if the route allows no higher rate.

@@ -5,7 +5,7 @@ from __future__ import annotations
 from collections.abc import Iterator, Mapping
 from datetime import datetime
 from enum import StrEnum
-from typing import Literal, TypeAlias
+from typing import Literal
 
 from simian_army.core.retest_requests import ANALYSED, RETEST
 from simian_army.core.retests import RetestState
@@ -14,7 +14,7 @@ from simian_army.core.values import Value
 from simian_army.results.explanation import Advice
 from simian_army.results.owner_annotations import annotate_command
 
-ValueProblem: TypeAlias = Literal["no cause", "no failure", "other run", "closed"]
+type ValueProblem = Literal["no cause", "no failure", "other run", "closed"]
 
 
 class RetestStage(StrEnum):

@@ -3,12 +3,12 @@
 from __future__ import annotations
 
 import math
-from typing import Literal, TypeAlias
+from typing import Literal
 
 from simian_army.core.real_work import UserRequests
 from simian_army.core.values import replace
 
-RequestJudgement: TypeAlias = Literal["failed", "inconclusive", "lost requests", "unchanged", "unproven"]
+type RequestJudgement = Literal["failed", "inconclusive", "lost requests", "unchanged", "unproven"]
 """The judgement of a Service's counters.
 
 - ``failed``: clearly more errors than usual, and more than an allowance or a tolerance could cover.

@@ -5,7 +5,6 @@ from __future__ import annotations
 from collections.abc import Callable, Iterable, Sequence
 from datetime import datetime, timedelta
 from itertools import takewhile
-from typing import TypeAlias
 
 from simian_army.core.backends import Ledger
 from simian_army.core.events import AuditEvent, Phase
@@ -23,7 +22,7 @@ from simian_army.results.view import RelatedEvents, RunStage, RunView, view_run
 STEP_LEAD = timedelta(minutes=15)
 """A step is recorded at most this long before its run starts, even if its request has to wait for the agent."""
 
-FindSteps: TypeAlias = Callable[[Sequence[AuditEvent]], dict[str, GameDayStep]]
+type FindSteps = Callable[[Sequence[AuditEvent]], dict[str, GameDayStep]]
 """Returns steps by run ID, given the first event of each run."""
 
 

@@ -4,7 +4,7 @@ from __future__ import annotations
 
 from collections.abc import Iterable, Iterator, Sequence
 from datetime import datetime
-from typing import Any, Literal, TypeAlias
+from typing import Any, Literal
 
 from simian_army.core.analyses import is_analysed
 from simian_army.core.events import AuditEvent, HeldFault, Phase, target_name
@@ -21,7 +21,7 @@ from simian_army.results.advice import to_record_cause
 from simian_army.results.failures import failures_in, read_analyses
 from simian_army.results.record import read_record
 
-State: TypeAlias = Literal["held", "stuck", "recorded", "recovering", "unchecked", "failed"]
+type State = Literal["held", "stuck", "recorded", "recovering", "unchecked", "failed"]
 
 REASONS: dict[State, str] = {
     "held": "{fault} (run {run}) is active until {time}",

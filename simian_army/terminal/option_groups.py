@@ -4,15 +4,13 @@ from __future__ import annotations
 
 from collections.abc import Callable, Iterable
 from inspect import Parameter, Signature, signature
-from typing import Any, TypeVar, get_type_hints
-
-_Function = TypeVar("_Function", bound=Callable[..., object])
+from typing import Any, get_type_hints
 
 
-def with_option_groups(groups: Iterable[type]) -> Callable[[_Function], _Function]:
+def with_option_groups[Function: Callable[..., object]](groups: Iterable[type]) -> Callable[[Function], Function]:
     """Make each annotated attribute of the ``groups`` an option, which the function receives by keyword."""
 
-    def decorate(function: _Function) -> _Function:
+    def decorate(function: Function) -> Function:
         *parameters, _keywords = signature(function, eval_str=True).parameters.values()
         headings = {}
         for group in groups:

@@ -6,7 +6,7 @@ from collections.abc import Callable, Iterable, Sequence
 from contextlib import suppress
 from datetime import UTC, datetime, timedelta, timezone, tzinfo
 from pathlib import Path
-from typing import TYPE_CHECKING, Annotated, TypeVar
+from typing import TYPE_CHECKING, Annotated
 from zoneinfo import ZoneInfo, ZoneInfoNotFoundError
 
 import typer
@@ -25,8 +25,6 @@ if TYPE_CHECKING:
     from simian_army.config.load import LoadedConfig
     from simian_army.core.clock import Clock
 
-_Raw = TypeVar("_Raw")
-_Parsed = TypeVar("_Parsed")
 
 DEFAULT_CONFIG = printed_commands.DEFAULT_CONFIG
 DEFAULT_CONFIGS = [DEFAULT_CONFIG]
@@ -114,7 +112,7 @@ def as_paths(value: Path | Sequence[Path] | None) -> Sequence[Path]:
     return [value] if isinstance(value, Path) else value or ()
 
 
-def parse_option(option: str, value: _Raw, parse: Callable[[_Raw], _Parsed]) -> _Parsed:
+def parse_option[Raw, Parsed](option: str, value: Raw, parse: Callable[[Raw], Parsed]) -> Parsed:
     """Return ``parse(value)``. If that raises ``ValueError``, raise a ``UsageError`` that names the option."""
     try:
         return parse(value)

@@ -4,11 +4,11 @@ from __future__ import annotations
 
 import json
 from collections.abc import Mapping
-from typing import Any, TypeAlias
+from typing import Any
 
 from simian_army.core.model import Json
 
-Path: TypeAlias = tuple[str, ...]
+type Path = tuple[str, ...]
 """The keys that lead to a field, starting with the object's name: ``("node n1", "spec", "unschedulable")``."""
 
 FOREIGN_VALUE = "theirs00"

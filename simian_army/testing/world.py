@@ -5,7 +5,7 @@ from __future__ import annotations
 from collections.abc import Callable, Collection, Sequence
 from contextlib import AbstractContextManager
 from datetime import timedelta
-from typing import Any, Protocol, TypeAlias, runtime_checkable
+from typing import Any, Protocol, runtime_checkable
 
 from simian_army.core.model import Json, Mark, Target
 from simian_army.core.values import Value
@@ -134,5 +134,5 @@ class SkipsTime(Protocol):
         ...
 
 
-Opens: TypeAlias = Callable[[], World]
+type Opens = Callable[[], World]
 """A factory for a new ``World``: its class, or a ``functools.partial`` of the class."""

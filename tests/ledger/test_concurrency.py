@@ -13,7 +13,6 @@ import threading
 from collections import Counter
 from collections.abc import Callable, Sequence
 from concurrent.futures import ThreadPoolExecutor
-from typing import TypeVar
 from zoneinfo import ZoneInfo
 
 import pytest
@@ -29,10 +28,9 @@ from tests.ledger.places import NOW, Place, filled, note, opened
 from tools.cluster.waiting import pause
 
 WRITERS = 8
-T = TypeVar("T")
 
 
-def at_once(work: Callable[[int], T]) -> list[T]:
+def at_once[T](work: Callable[[int], T]) -> list[T]:
     """Run the work of all writers at the same time."""
     start = threading.Barrier(WRITERS)
 

@@ -4,11 +4,9 @@ from __future__ import annotations
 
 import threading
 from collections.abc import Callable
-from typing import TypeVar
 
 from simian_army.core.clock import SystemClock
 
-T = TypeVar("T")
 CLOCK = SystemClock()
 BUSY = 60.0
 """Extra seconds to allow on a machine with ten times more load than it can handle.
@@ -21,7 +19,7 @@ class NeverError(Exception):
     """A condition did not become true in time. The message names the condition and the timeout."""
 
 
-def until(what: str, ask: Callable[[], T], seconds: float = 60.0, every: float = 0.1) -> T:
+def until[T](what: str, ask: Callable[[], T], seconds: float = 60.0, every: float = 0.1) -> T:
     """Poll ``ask`` at the given interval, and return its first truthy result.
 
     Raises:

@@ -17,7 +17,6 @@ from concurrent.futures import ThreadPoolExecutor
 from contextlib import AbstractContextManager, ExitStack, closing, contextmanager, suppress
 from dataclasses import replace
 from pathlib import Path
-from typing import TypeVar
 
 from tools.cluster.fleet import SIMIAN
 from tools.cluster.postgres import PASSWORD, Postgres
@@ -32,7 +31,6 @@ from tools.weaknesses.reference.machine import CLONE_NEWNET
 from tools.weaknesses.services import SERVERS, Dependency, Entry, Server, Service
 from tools.weaknesses.testbed import Run, run_test
 
-T = TypeVar("T")
 SPARE_PORT = 8100
 """Replaces the port in a proxy's configuration files, because its backend listens on the same one."""
 PATH = f"/usr/bin:/usr/sbin:{os.environ['PATH']}"
@@ -52,7 +50,7 @@ def run_locally(service: Service) -> Run:
     return in_own_network(lambda: _test(service))
 
 
-def in_own_network(work: Callable[[], T]) -> T:
+def in_own_network[T](work: Callable[[], T]) -> T:
     """Call a function in a new network namespace."""
     with ThreadPoolExecutor(1, initializer=leave_network) as thread:
         return thread.submit(work).result()

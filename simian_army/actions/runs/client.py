@@ -10,7 +10,7 @@ import secrets
 import threading
 from collections.abc import Callable, Iterator
 from contextlib import ExitStack, contextmanager, suppress
-from typing import TYPE_CHECKING, TypeVar
+from typing import TYPE_CHECKING
 
 from msgspec import Struct, field
 
@@ -30,7 +30,6 @@ if TYPE_CHECKING:
     from simian_army.actions.runs.request import RunRequest
     from simian_army.app.context import Context
 
-T = TypeVar("T")
 
 FIRST_RESPONSE = 30.0
 """Seconds to wait for the acknowledgement, which a new leader sends only after its crash recovery."""
@@ -51,7 +50,7 @@ class MayStillRun(SimianError):
     exit_code = 4
 
 
-def ask_agent_or_run_here(
+def ask_agent_or_run_here[T](
     context: Context, ask_agent: Callable[[AgentClient], T], run_here: Callable[[], T], *, dry_run: bool
 ) -> T:
     """Return the result of ``ask_agent`` if an agent is running, and of ``run_here`` otherwise or for a dry run.

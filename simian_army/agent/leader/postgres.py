@@ -11,7 +11,7 @@ import threading
 from collections.abc import Generator, Iterator
 from contextlib import contextmanager
 from dataclasses import dataclass, field
-from typing import Any, TypeVar
+from typing import Any
 
 import psycopg
 
@@ -22,7 +22,6 @@ from simian_army.ledger.postgres import WRITABLE, connect_options, has_no_input,
 from simian_army.ledger.postgres_tls import connect_with_intermediate_cas
 from simian_army.ledger.url import parse_url
 
-T = TypeVar("T")
 _CHECK_INTERVAL = 0.05  # seconds between two checks of the time limit while the server sends nothing
 _CONNECT_TIMEOUT = 2  # whole seconds for each address; the driver accepts no less
 
@@ -209,7 +208,7 @@ class _TimeLimitedConnection(psycopg.Connection[Any]):
         return super().wait(_time_limited(gen, self.clock, self.answer_timeout), interval)
 
 
-def _time_limited(work: Generator[Any, Any, T], clock: Clock, timeout: float) -> Generator[Any, Any, T]:
+def _time_limited[T](work: Generator[Any, Any, T], clock: Clock, timeout: float) -> Generator[Any, Any, T]:
     """Add a timeout to a database operation. ``work`` is the generator that psycopg uses to perform the operation.
 
     Raises:

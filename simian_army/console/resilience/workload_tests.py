@@ -4,7 +4,6 @@ from __future__ import annotations
 
 from collections.abc import Callable, Mapping
 from datetime import date
-from typing import TypeAlias
 
 from simian_army.app.context import Context
 from simian_army.core.resilience.model import ResilienceReport, ResilienceTest, Weakness
@@ -26,7 +25,7 @@ from simian_army.results.coverage import TESTS, WorkloadCoverage
 from simian_army.results.resilience.history import PastTest
 from simian_army.results.view import view_ended_run
 
-Plots: TypeAlias = Callable[[str, str], tuple[Plot, ...]]
+type Plots = Callable[[str, str], tuple[Plot, ...]]
 
 
 class LatestTests(Value):

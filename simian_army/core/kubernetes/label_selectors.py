@@ -4,15 +4,15 @@ from __future__ import annotations
 
 import re
 from collections.abc import Callable, Iterator, Mapping
-from typing import Any, TypeAlias
+from typing import Any
 
 from simian_army.core.text import check_length, quoted
 
-Labels: TypeAlias = Mapping[str, str]
-LabelMatcher: TypeAlias = Callable[[Labels], bool]
+Labels = Mapping[str, str]
+type LabelMatcher = Callable[[Labels], bool]
 """A function that returns whether a set of labels matches."""
 
-Requirement: TypeAlias = tuple[str, str, tuple[str, ...]]
+Requirement = tuple[str, str, tuple[str, ...]]
 """A selector requirement: its key, operator (``In``, ``NotIn``, ``Exists`` or ``DoesNotExist``) and values."""
 
 _DNS_LABEL = r"[a-z0-9](?:[-a-z0-9]*[a-z0-9])?"

@@ -7,11 +7,11 @@ from __future__ import annotations
 
 import re
 from datetime import datetime
-from typing import Literal, TypeAlias
+from typing import Literal
 
 from simian_army.core.values import Value
 
-ProbeKind: TypeAlias = Literal["", "liveness", "readiness", "startup"]
+type ProbeKind = Literal["", "liveness", "readiness", "startup"]
 
 IMAGE_ERRORS = ("ErrImagePull", "ImagePullBackOff", "ErrImageNeverPull", "InvalidImageName")
 """The kubelet's reasons for a container that waits for an image which it cannot get."""

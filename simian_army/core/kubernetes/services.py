@@ -3,13 +3,12 @@
 from __future__ import annotations
 
 from collections.abc import Iterable, Mapping
-from typing import TypeAlias
 
 from simian_army.core.kubernetes.containers import native_sidecars
 from simian_army.core.kubernetes.fields import at, items_at
 from simian_army.core.model import Json
 
-NamedPorts: TypeAlias = Mapping[tuple[str, str], int]
+type NamedPorts = Mapping[tuple[str, str], int]
 """A pod's port numbers, by name and protocol."""
 
 BLOCKING_SERVERS: Mapping[int, str] = {22: "SSH servers", 3306: "MySQL"}

@@ -10,7 +10,7 @@ from __future__ import annotations
 
 from collections.abc import Mapping, Sequence
 from enum import StrEnum
-from typing import Any, TypeVar
+from typing import Any
 
 import msgspec
 
@@ -341,10 +341,7 @@ def history_of(facts: Json) -> History | None:
     return _read(facts, HISTORY, History)
 
 
-T = TypeVar("T")
-
-
-def _read(facts: Json, name: str, kind: type[T]) -> T | None:
+def _read[T](facts: Json, name: str, kind: type[T]) -> T | None:
     if facts.get(name) is None:
         return None
     try:

@@ -14,7 +14,7 @@ from collections.abc import Callable, Mapping, Sequence
 from datetime import UTC, datetime
 from functools import partial
 from types import MappingProxyType, NoneType
-from typing import Any, Protocol, Self, TypeAlias, TypeVar, cast, dataclass_transform
+from typing import Any, Protocol, Self, cast, dataclass_transform
 
 from msgspec import to_builtins
 
@@ -23,9 +23,7 @@ from simian_army.core.model import Json
 from simian_army.core.namespaced_names import confine, confining_namespace
 from simian_army.core.reasons import Reason, read_reason, reason_json
 
-T = TypeVar("T")
-P = TypeVar("P", bound="Payload")
-Types: TypeAlias = tuple[type, ...]
+type Types = tuple[type, ...]
 
 OBJECT: Types = (dict, Mapping)  # dict first: checking an abstract class takes five times as long
 ARRAY: Types = (list, tuple)
@@ -110,7 +108,7 @@ class _Field(property):
     write: Callable[[Any], Json]
 
 
-def stored(  # noqa: PLR0913 - most callers pass only three arguments
+def stored[T](  # noqa: PLR0913 - most callers pass only three arguments
     key: str,
     types: Types,
     default: T,
@@ -215,12 +213,12 @@ def json_or_none(key: str) -> Json | None:
     return stored(key, (*OBJECT, NoneType), None, encode=dict)
 
 
-def part(key: str, kind: type[P], *, optional: bool = False) -> P:
+def part[P: "Payload"](key: str, kind: type[P], *, optional: bool = False) -> P:
     """Declare a nested payload. The default is an empty payload, which evaluates to False."""
     return stored(key, OBJECT, kind(), decode=kind.from_json, encode=lambda value: value.data, optional=optional)
 
 
-def rows(key: str, kind: type[P]) -> Sequence[P]:
+def rows[P: "Payload"](key: str, kind: type[P]) -> Sequence[P]:
     """Declare a field that holds a list of nested payloads. Items that are not JSON objects are skipped."""
 
     def decode(items: Sequence[object]) -> Sequence[P]:
@@ -230,7 +228,7 @@ def rows(key: str, kind: type[P]) -> Sequence[P]:
     return stored(key, ARRAY, default, decode=decode, encode=lambda items: [item.data for item in items])
 
 
-def values(key: str, kind: Any, default: T) -> T:
+def values[T](key: str, kind: Any, default: T) -> T:
     """Declare an optional field that holds a ``Value`` or a tuple of them. ``kind`` is the field's type."""
     return stored(key, (*OBJECT, *ARRAY), default, decode=lambda v: convert(v, kind), encode=to_builtins, optional=True)
 

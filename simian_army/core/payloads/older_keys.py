@@ -3,11 +3,11 @@
 from __future__ import annotations
 
 from collections.abc import Mapping
-from typing import Any, TypeAlias
+from typing import Any
 
 from simian_army.core.model import Json
 
-Names: TypeAlias = Mapping[str, str]
+type Names = Mapping[str, str]
 """A mapping from stored names to current ones."""
 
 GUARDS: Names = {

@@ -3,11 +3,11 @@
 from __future__ import annotations
 
 from collections.abc import Mapping
-from typing import Literal, TypeAlias
+from typing import Literal
 
 from simian_army.core.values import Value
 
-AtStart: TypeAlias = Literal["serves", "waits", "exits"]
+type AtStart = Literal["serves", "waits", "exits"]
 
 
 class Cell(Value):

@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from typing import Literal, TypeAlias
+from typing import Literal
 
 from simian_army.core.values import Value
 
@@ -51,5 +51,5 @@ class RequestPath(Value):
     source: Source
 
 
-Need: TypeAlias = Literal["", "optional", "required"]
+type Need = Literal["", "optional", "required"]
 """How the owner has declared a dependency, if at all."""

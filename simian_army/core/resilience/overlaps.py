@@ -3,13 +3,13 @@
 from __future__ import annotations
 
 from collections.abc import Collection, Iterable, Mapping, Sequence
-from typing import Protocol, TypeAlias
+from typing import Protocol
 
 from simian_army.core.model import Json
 from simian_army.core.resilience.model import Progress
 from simian_army.core.values import Value
 
-Footprint: TypeAlias = Mapping[str, str]
+type Footprint = Mapping[str, str]
 """The IDs and group names of the objects that a workload's tests rely on, each with its role for messages."""
 
 

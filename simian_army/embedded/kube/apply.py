@@ -3,12 +3,12 @@
 from __future__ import annotations
 
 from collections.abc import Collection, Iterable
-from typing import Any, TypeAlias
+from typing import Any
 
 from simian_army.embedded.kube.errors import ApiError
 from simian_army.embedded.kube.objects import Json, dig, drop, meta, put
 
-Path: TypeAlias = tuple[str, ...]
+type Path = tuple[str, ...]
 
 APPLICABLE = "configmaps"
 """The only resource that can be applied."""

@@ -5,7 +5,7 @@ from __future__ import annotations
 import json
 from collections.abc import Awaitable, Callable, Mapping
 from random import Random
-from typing import Any, TypeAlias
+from typing import Any
 
 from simian_army.embedded.toxiproxy.http_protocol import Reply, Request, cleaned
 from simian_army.embedded.toxiproxy.json_values import ApiError, Json, flag, object_of, text, value_of
@@ -15,7 +15,7 @@ from simian_army.embedded.toxiproxy.toxics import change, toxic_of
 VERSION = "embedded"
 _JSON = {"Content-Type": "application/json"}
 _PLAIN = {"Content-Type": "text/plain; charset=utf-8", "X-Content-Type-Options": "nosniff"}
-_Route: TypeAlias = Callable[["Api", tuple[str, ...], bytes], Awaitable[Reply]]
+type _Route = Callable[[Api, tuple[str, ...], bytes], Awaitable[Reply]]
 
 
 class Api:

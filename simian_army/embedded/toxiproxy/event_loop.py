@@ -7,9 +7,8 @@ import socket
 import threading
 from collections.abc import Awaitable, Callable, Coroutine
 from contextlib import suppress
-from typing import Any, TypeAlias, TypeVar
+from typing import Any
 
-T = TypeVar("T")
 _TIMEOUT = 30.0  # seconds
 
 
@@ -32,7 +31,7 @@ class LoopThread:
         self._thread = threading.Thread(target=self._loop.run_forever, name=self._name, daemon=True)
         self._thread.start()
 
-    def run(self, work: Coroutine[Any, Any, T]) -> T:
+    def run[T](self, work: Coroutine[Any, Any, T]) -> T:
         """Run a coroutine in the loop, wait for it, and return its result."""
         if self._loop is None:
             work.close()
@@ -65,7 +64,7 @@ async def _run_pending() -> None:
         await asyncio.sleep(0)
 
 
-Serve: TypeAlias = Callable[[asyncio.StreamReader, asyncio.StreamWriter], Awaitable[None]]
+type Serve = Callable[[asyncio.StreamReader, asyncio.StreamWriter], Awaitable[None]]
 _BACKLOG = 128
 
 

@@ -8,7 +8,6 @@ from collections.abc import Awaitable, Callable, Mapping
 from contextlib import suppress
 from dataclasses import dataclass, field
 from http import HTTPStatus
-from typing import TypeAlias
 from urllib.parse import unquote
 
 from simian_army.core.values import Value
@@ -37,7 +36,7 @@ class Reply:
     headers: Mapping[str, str] = field(default_factory=dict)
 
 
-Answer: TypeAlias = Callable[[Request], Awaitable[Reply]]
+type Answer = Callable[[Request], Awaitable[Reply]]
 
 
 async def serve(reader: asyncio.StreamReader, writer: asyncio.StreamWriter, answer: Answer) -> None:

@@ -5,9 +5,8 @@ from __future__ import annotations
 import json
 import struct
 from collections.abc import Mapping
-from typing import Any, TypeVar
+from typing import Any
 
-T = TypeVar("T")
 Json = dict[str, Any]
 _INT64 = 1 << 63
 
@@ -75,7 +74,7 @@ def flag(members: Mapping[str, Any], name: str, *, default: bool) -> bool:
     return _member(members, name, default, "true or false")
 
 
-def _member(members: Mapping[str, Any], name: str, default: T, expected: str) -> T:
+def _member[T](members: Mapping[str, Any], name: str, default: T, expected: str) -> T:
     """Read a field from a JSON object, checking that it has the same type as ``default``."""
     value = members.get(name)
     if value is None:

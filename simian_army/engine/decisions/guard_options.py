@@ -7,14 +7,13 @@ from __future__ import annotations
 
 from collections.abc import Callable, Collection
 from datetime import datetime
-from typing import TypeAlias
 
 from simian_army.core.model import Target
 from simian_army.core.values import Value
 
-Differs: TypeAlias = Callable[[Target, datetime], bool]
-ChangeTime: TypeAlias = Callable[[Target, datetime], "datetime | None"]
-HistoryStart: TypeAlias = Callable[[datetime], datetime]
+type Differs = Callable[[Target, datetime], bool]
+type ChangeTime = Callable[[Target, datetime], datetime | None]
+type HistoryStart = Callable[[datetime], datetime]
 
 FLAGS = ("early", "while_held", "when_recorded", "same_later", "temporary", "faults_only")
 """The names of the guard options that take a boolean value."""

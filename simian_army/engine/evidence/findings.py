@@ -4,7 +4,6 @@ from __future__ import annotations
 
 from collections.abc import Mapping, Sequence
 from datetime import datetime
-from typing import TypeAlias
 
 from simian_army.core.events import Run
 from simian_army.core.fault_evidence import FaultEvidence, WorkloadEvidence
@@ -15,7 +14,7 @@ from simian_army.core.reasons import NO_REASON, Reason
 from simian_army.core.values import Value
 from simian_army.measuring.run_measurements import Measured
 
-Key: TypeAlias = tuple[str, str]
+type Key = tuple[str, str]
 
 
 class EndedFault(Value):

@@ -8,7 +8,7 @@ from __future__ import annotations
 
 from collections.abc import Collection, Container, Iterator, Mapping
 from datetime import datetime, timedelta
-from typing import Literal, TypeAlias
+from typing import Literal
 
 from simian_army.core.kubernetes.pod_problems import Termination
 from simian_army.core.kubernetes.pods import CLOCK_SKEW, ContainerState, PodState
@@ -24,7 +24,7 @@ LONGEST_PATTERN = timedelta(minutes=75)
 SHORT_RUN = timedelta(minutes=1)
 """Shorter runs are all alike, because start-up times and rounded timestamps dominate their lengths."""
 
-Past: TypeAlias = Literal["new", "stable", "restarted", "unready", "down", "unknown"]
+type Past = Literal["new", "stable", "restarted", "unready", "down", "unknown"]
 """A container's state before a fault. One that exited in the last ten minutes is ``restarted``, or still ``down``."""
 
 

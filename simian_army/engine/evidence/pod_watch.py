@@ -7,7 +7,6 @@ from collections.abc import Callable, Collection, Mapping, Sequence
 from datetime import datetime, timedelta
 from functools import partial
 from itertools import islice
-from typing import TypeAlias
 
 from msgspec import Struct, field
 
@@ -76,7 +75,7 @@ SAMPLE = 20
 
 INTERRUPTED = "pods: a restart or a configuration reload interrupted their monitoring"
 
-GroupsHealth: TypeAlias = Callable[[str, Sequence[str]], Mapping[str, Health]]
+type GroupsHealth = Callable[[str, Sequence[str]], Mapping[str, Health]]
 """A function that returns the health of groups, given the platform's name and the groups' names."""
 
 

@@ -13,7 +13,6 @@ from collections.abc import Callable, Collection, Mapping, Sequence
 from concurrent.futures import ThreadPoolExecutor, wait
 from datetime import UTC, datetime
 from functools import partial
-from typing import TypeAlias
 
 from msgspec import Struct, field
 
@@ -83,7 +82,7 @@ class Plan(Value):
     callers: frozenset[str]
 
 
-FindReadings: TypeAlias = Callable[[Run, Fault, Collection[str], Collection[str] | None], Plan]
+type FindReadings = Callable[[Run, Fault, Collection[str], Collection[str] | None], Plan]
 """Plans the readings for a fault, given the bystanders in its blast radius, and its callers if they are known."""
 
 

@@ -4,7 +4,7 @@ from __future__ import annotations
 
 from collections import Counter
 from datetime import datetime
-from typing import Any, Literal, Protocol, TypeAlias, TypeVar, cast
+from typing import Any, Literal, Protocol, cast
 
 from msgspec import Struct, field
 
@@ -19,10 +19,8 @@ from simian_army.engine.extension import Hooks
 from simian_army.engine.open_fault import HealthReads, OpenFault
 from simian_army.measuring.run_measurements import MeasuredRun
 
-Stage: TypeAlias = Literal["injecting", "active", "recovering", "collecting", "judging", "judged"]
-SourceName: TypeAlias = Literal["recovery", "pods", "cloud", "counters", "probes"]
-
-T = TypeVar("T")
+type Stage = Literal["injecting", "active", "recovering", "collecting", "judging", "judged"]
+type SourceName = Literal["recovery", "pods", "cloud", "counters", "probes"]
 
 
 class TrackedFault(Struct, eq=False):
@@ -94,11 +92,11 @@ class TrackedFault(Struct, eq=False):
         """The workloads that call the fault's target; None if they have not been looked up."""
         return sorted(self.pods.callers.groups) if self.pods and self.pods.callers is not None else None
 
-    def find(self, kind: type[T]) -> T | None:
+    def find[T](self, kind: type[T]) -> T | None:
         """Return a source's private state, given its class, if it has been stored."""
         return self._private.get(kind)
 
-    def store(self, state: T) -> T:
+    def store[T](self, state: T) -> T:
         """Store a source's private state, and return it."""
         self._private[type(state)] = state
         return state

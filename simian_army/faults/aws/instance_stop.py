@@ -5,7 +5,7 @@ from __future__ import annotations
 import threading
 from collections.abc import Callable, Iterator, Mapping, Sequence
 from concurrent.futures import ThreadPoolExecutor
-from typing import ClassVar, TypeAlias
+from typing import ClassVar
 
 from msgspec import Struct, field
 
@@ -71,7 +71,7 @@ _MOST_SECONDS = 20.0
 _AT_ONCE = 8
 """The number of instances whose fault tags are removed concurrently during a batch revert."""
 
-Start: TypeAlias = Callable[[Target], None]
+type Start = Callable[[Target], None]
 """A callback that starts one instance. It does nothing if a batch request has already started the instance."""
 
 

@@ -11,7 +11,7 @@ from collections.abc import Callable, Iterator
 from contextlib import AbstractContextManager, contextmanager, suppress
 from datetime import timedelta
 from hashlib import sha256
-from typing import TypeAlias, cast
+from typing import cast
 
 from simian_army.agent.game_day_steps import GameDayPlan
 from simian_army.app.day_locks import DayLocks
@@ -80,7 +80,7 @@ class RunnerDependencies(Value):
     find_releases: FindReleases = lambda _fault: {}
 
 
-OpenDependencies: TypeAlias = Callable[[int | None], AbstractContextManager[RunnerDependencies]]
+type OpenDependencies = Callable[[int | None], AbstractContextManager[RunnerDependencies]]
 """A function that returns a context manager for ``RunnerDependencies``.
 
 Its argument is the number of the first step, or None when resuming a game day.

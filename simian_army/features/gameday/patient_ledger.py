@@ -4,7 +4,7 @@ from __future__ import annotations
 
 from collections.abc import Callable
 from functools import partial
-from typing import Any, TypeVar
+from typing import Any
 
 from msgspec import Struct
 
@@ -12,8 +12,6 @@ from simian_army.core.backends import Ledger
 from simian_army.core.errors import LedgerError
 from simian_army.core.events import AuditEvent
 from simian_army.core.ledger_outage import LedgerOutage
-
-T = TypeVar("T")
 
 
 class PatientLedger(Struct):
@@ -34,7 +32,7 @@ class PatientLedger(Struct):
         self._retry(self.ledger.last_seq)
         return self.ledger.append(*events)
 
-    def _retry(self, read: Callable[..., T], *arguments: object, **filters: object) -> T:
+    def _retry[T](self, read: Callable[..., T], *arguments: object, **filters: object) -> T:
         while True:
             with self.outage.tolerated():
                 return read(*arguments, **filters)

@@ -8,7 +8,7 @@ from collections.abc import Callable, Mapping, Sequence
 from concurrent.futures import wait
 from contextlib import suppress
 from functools import partial
-from typing import Protocol, TypeAlias
+from typing import Protocol
 
 from msgspec import Struct, field
 
@@ -58,20 +58,20 @@ DAY = 0
 
 INTERRUPTED = "The step was interrupted."
 
-Ending: TypeAlias = tuple[str, str]
+type Ending = tuple[str, str]
 """The final state of a step or game day, and the reason why it ended."""
 
-SteadyStates: TypeAlias = Callable[[str, int], SteadyStateMonitor | None]
+type SteadyStates = Callable[[str, int], SteadyStateMonitor | None]
 """A function that creates the steady-state monitor for a step, or returns None if there is nothing to monitor.
 
 The function takes the game day's ID and a step number. To monitor the whole game day, pass the constant ``DAY`` as the
 step number.
 """
 
-AlertWatches: TypeAlias = Callable[[int], Sequence[AlertWatch]]
+type AlertWatches = Callable[[int], Sequence[AlertWatch]]
 """A function that creates a watch for each alert that the step with this number expects."""
 
-FindReleases: TypeAlias = Callable[[FaultRecord], Mapping[str, Release]]
+type FindReleases = Callable[[FaultRecord], Mapping[str, Release]]
 """A function that returns the releases of a fault's workloads that began after its outcome, by workload."""
 
 

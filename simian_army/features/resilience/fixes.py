@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 import math
-from typing import ClassVar, Literal, TypeAlias
+from typing import ClassVar, Literal
 
 from simian_army.core.values import Value
 
@@ -63,7 +63,7 @@ class NoLivenessProbes(Value):
     summary: ClassVar[str] = "no liveness probe"
 
 
-Fix: TypeAlias = PreStopSleep | NativeSleep | LongerGracePeriod | StartupProbe | TcpProbe | NoLivenessProbes
+Fix = PreStopSleep | NativeSleep | LongerGracePeriod | StartupProbe | TcpProbe | NoLivenessProbes
 
 
 def sleep_for(drain: float) -> int:

@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 from collections.abc import Iterator, Mapping, Sequence
-from typing import Any, TypeAlias
+from typing import Any
 
 from simian_army.core.resilience.dependency_facts import Cell, DependencyFacts, Measurement, RouteFacts
 from simian_army.core.resilience.experiments import START, STOP, Experiment, ExperimentResult
@@ -22,8 +22,8 @@ from simian_army.features.resilience.verdicts.warnings import find_warnings
 from simian_army.features.resilience.workers.events import WORKER_EVENTS
 from simian_army.features.resilience.workers.observations import WorkerOutage, WorkerShutdown, worker_facts
 
-Observations: TypeAlias = Startup | Shutdown | Outage | WorkerShutdown | WorkerOutage
-Verdicts: TypeAlias = Mapping[str, Verdict]
+type Observations = Startup | Shutdown | Outage | WorkerShutdown | WorkerOutage
+type Verdicts = Mapping[str, Verdict]
 
 UNFINISHED = "the test was stopped before it finished"
 

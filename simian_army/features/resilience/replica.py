@@ -9,7 +9,7 @@ import threading
 from abc import ABC, abstractmethod
 from collections.abc import Callable, Iterable, Sequence
 from contextlib import AbstractContextManager, nullcontext, suppress
-from typing import Protocol, TypeAlias
+from typing import Protocol
 
 import msgspec
 
@@ -24,7 +24,7 @@ from simian_army.features.resilience.harness.messages import FORWARD, TICK, Head
 from simian_army.features.resilience.observations.lifecycle import Lifecycle, Termination
 from simian_army.features.resilience.observations.timeline import Period, Restart, Timeline
 
-Waiting: TypeAlias = Callable[[str, float], AbstractContextManager[None]]
+type Waiting = Callable[[str, float], AbstractContextManager[None]]
 """Shows the user what a block waits for, and for how many seconds at most."""
 
 # A long wait polls less and less often. Measurements are timed by the sidecar, so they lose no precision.

@@ -10,7 +10,6 @@ from collections.abc import Callable
 from contextlib import suppress
 from copy import copy
 from functools import partial
-from typing import TypeVar
 
 from msgspec import Struct, field
 
@@ -41,8 +40,6 @@ from simian_army.features.resilience.running.reporting import ContextReporter, w
 
 _WORTH_STARTING = 170
 """The seconds that must be left to begin a dependency's test. Its first experiments count even if time runs out."""
-
-_Result = TypeVar("_Result")
 
 
 class Runner(Struct):
@@ -237,7 +234,9 @@ class Runner(Struct):
             self.tracker.end(active_test, experiment)
         return procedure
 
-    def _between_faults(self, work: Callable[[], _Result], postpone: Callable[[str], None] | None = None) -> _Result:
+    def _between_faults[Result](
+        self, work: Callable[[], Result], postpone: Callable[[str], None] | None = None
+    ) -> Result:
         """Repeat ``work`` until no fault overlaps it. ``postpone`` publishes the result that holds in the meantime.
 
         Raises:

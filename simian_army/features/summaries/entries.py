@@ -2,8 +2,6 @@
 
 from __future__ import annotations
 
-from typing import TypeVar
-
 from msgspec import structs
 
 from simian_army.core.causes import CauseCode, FailureCause
@@ -28,9 +26,6 @@ from simian_army.results.namespace_summary import (
 )
 from simian_army.results.workload_faults import WorkloadFault
 from simian_army.results.workload_view import MonkeyPlan, WorkloadConsent, WorkloadView
-
-_Coded = TypeVar("_Coded", bound=Value)
-_Targeted = TypeVar("_Targeted", Plan, PastFault, PendingFault)
 
 
 def to_entry(workload: Workload, view: WorkloadView) -> WorkloadSummary:
@@ -79,12 +74,12 @@ def to_view(workload: str, entry: WorkloadSummary, *, is_complete: bool) -> Work
     )
 
 
-def _codes_of(value: Value, kind: type[_Coded]) -> _Coded:
+def _codes_of[Coded: Value](value: Value, kind: type[Coded]) -> Coded:
     """Return only those fields of a value that ``kind`` has."""
     return kind(**{name: getattr(value, name) for name in kind.__struct_fields__})
 
 
-def _confined(entry: _Targeted, namespace: str) -> _Targeted:
+def _confined[Targeted: (Plan, PastFault, PendingFault)](entry: Targeted, namespace: str) -> Targeted:
     """Omit a target in another namespace. Its monkey is omitted too, because it may be named after that tenant."""
     scope, _, name = entry.target.partition(" ")[2].partition("/")
     if not name or scope == namespace:

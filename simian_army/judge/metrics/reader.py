@@ -4,7 +4,7 @@ from __future__ import annotations
 
 import math
 from collections.abc import Iterator, Sequence
-from typing import Protocol, TypeAlias
+from typing import Protocol
 
 from msgspec import Struct
 
@@ -19,7 +19,7 @@ RETRIES = 2
 The samples for those intervals are then recorded as missing.
 """
 
-Sample: TypeAlias = tuple[float, Series, Series]
+Sample = tuple[float, Series, Series]
 """The metric values for one time interval, as ``(Unix start time, affected, unaffected)``.
 
 ``affected`` has one value per metric for the pods or instances with the fault. ``unaffected`` has the same for the

@@ -12,7 +12,7 @@ from functools import cache
 from pathlib import Path
 from shlex import quote
 from types import MappingProxyType
-from typing import TYPE_CHECKING, TypeAlias
+from typing import TYPE_CHECKING
 
 from simian_army.core.errors import PlatformError, UsageError
 from simian_army.core.text import decimal_text
@@ -30,7 +30,7 @@ if TYPE_CHECKING:
 VECTOR = "(... or vector(0)) / ..."
 """The PromQL idiom that makes an error rate 0 when the error counter has no time series yet."""
 
-Releases: TypeAlias = tuple[str, str]
+Releases = tuple[str, str]
 """The two releases to compare, as ``(new, old)``.
 
 Each is a value that selects the release's metrics, such as a label value or a file name.

@@ -8,14 +8,13 @@ from __future__ import annotations
 import math
 import re
 from collections.abc import Iterable, Iterator, Mapping, Sequence
-from typing import TypeAlias
 
 from simian_army.core.errors import UsageError
 from simian_army.core.values import Value
 from simian_army.judge.metrics.members import MEMBERS
 from simian_army.judge.model import Series
 
-Samples: TypeAlias = Iterable[tuple[float, float]]
+type Samples = Iterable[tuple[float, float]]
 """``(timestamp, value)`` pairs, with timestamps in Unix time."""
 
 ROUNDING = 1e-6
@@ -32,7 +31,7 @@ _SELECTS_MEMBERS = re.compile(rf'\b(\w++)\s*=~?\s*"[^"]*{re.escape(MEMBERS)}')
 
 _LABEL = re.compile(r'\b(\w++)="')
 
-ByLabels: TypeAlias = Mapping[str, Series]
+type ByLabels = Mapping[str, Series]
 """One query's series, keyed by labels such as ``{path="/cart"}``, or by an empty string if there are no labels."""
 
 

@@ -4,7 +4,6 @@ from __future__ import annotations
 
 import hashlib
 from collections.abc import Callable, Collection, Iterable, Iterator, Mapping, Sequence
-from typing import TypeAlias
 
 from simian_army.core.callers import Caller
 from simian_army.core.events import ENDS, AuditEvent, Phase
@@ -50,7 +49,7 @@ A command that names many nodes can exceed this limit. Instead of truncating the
 NEWS = frozenset({Phase.INJECTED, Phase.REVERTED, Phase.CLOSED, Phase.STUCK, Phase.UNKNOWN})
 """The fault phases that are reported as Kubernetes Events."""
 
-FindWorkloads: TypeAlias = Callable[[Collection[str]], Mapping[str, ObjectReference]]
+type FindWorkloads = Callable[[Collection[str]], Mapping[str, ObjectReference]]
 """Looks up workloads by their full names, such as ``shop/Deployment/web``. Deleted workloads are left out."""
 
 

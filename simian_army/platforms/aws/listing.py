@@ -4,7 +4,7 @@ from __future__ import annotations
 
 from collections.abc import Callable, Iterable, Sequence
 from concurrent.futures import ThreadPoolExecutor
-from typing import Any, TypeVar
+from typing import Any
 
 from msgspec import Struct, field
 
@@ -18,8 +18,6 @@ from simian_army.platforms.aws.facts import Obj
 from simian_army.platforms.aws.groups import ASG
 from simian_army.platforms.aws.request_size import GROUPS_PER_REQUEST, parts
 from simian_army.platforms.aws.settings import AwsSettings
-
-T = TypeVar("T")
 
 MAX_REGIONS = 4
 """How many regions are read at the same time."""
@@ -51,7 +49,7 @@ class AwsLists(Struct):
             f"aws: the target is in account {account}, but this configuration covers only {reachable}; {hint}"
         )
 
-    def each(self, work: Callable[[RegionClient], Iterable[T]], region_clients: Sequence[RegionClient]) -> list[T]:
+    def each[T](self, work: Callable[[RegionClient], Iterable[T]], region_clients: Sequence[RegionClient]) -> list[T]:
         """Call ``work`` concurrently for each client, and concatenate the results.
 
         If any calls fail, raise the error from the first failing client in ``region_clients``.

@@ -4,7 +4,6 @@ from __future__ import annotations
 
 from collections import defaultdict
 from collections.abc import Mapping, Sequence
-from typing import TypeAlias
 
 from simian_army.core.kubernetes.workload_facts import ApiExtension
 from simian_army.core.model import Json
@@ -14,7 +13,7 @@ from simian_army.platforms.kubernetes.listing import ObjectLists
 from simian_army.platforms.kubernetes.request import Call
 from simian_army.platforms.kubernetes.webhooks import service_of_url
 
-Extensions: TypeAlias = Mapping[tuple[str, str], Sequence[ApiExtension]]
+type Extensions = Mapping[tuple[str, str], Sequence[ApiExtension]]
 """Webhooks or API services, by the namespace and name of the Service that they call."""
 
 _PATTERNS = {"pods": {"pods", "pods/*", "*", "*/*"}, "pods/binding": {"pods/binding", "pods/*", "*/binding", "*/*"}}

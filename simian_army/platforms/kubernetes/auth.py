@@ -17,7 +17,6 @@ from functools import partial
 from ipaddress import ip_address, ip_network
 from pathlib import Path
 from shlex import quote
-from typing import TypeVar
 from urllib.parse import urlsplit
 from urllib.request import getproxies
 
@@ -205,9 +204,6 @@ def _matches(server: str, rule: str) -> bool:
     return rule == "*" or (bool(name) and any(f".{known}".endswith(f".{name}") for known in (host, parts.netloc)))
 
 
-T = TypeVar("T")
-
-
 def official_access(path: str, context: Context, timeout: float) -> Access:
     """Load a context's credentials with the official Kubernetes client.
 
@@ -255,7 +251,7 @@ def official_access(path: str, context: Context, timeout: float) -> Access:
     )
 
 
-def limit_time(thread: TimeLimited, what: str, work: Callable[[], T]) -> T:
+def limit_time[T](thread: TimeLimited, what: str, work: Callable[[], T]) -> T:
     """Run ``work`` in ``thread``, and stop waiting for it when the thread's time limit is reached.
 
     Use this for requests and subprocesses that have no timeout of their own. ``what`` describes the work in the error

@@ -5,7 +5,7 @@ from __future__ import annotations
 from collections.abc import Callable, Sequence
 from concurrent.futures import ThreadPoolExecutor
 from contextvars import copy_context
-from typing import Any, TypeAlias, TypeVar
+from typing import Any
 
 from simian_army.core.clock import Clock
 from simian_army.core.errors import Refused, SimianError
@@ -33,10 +33,8 @@ EVICTING = 120.0
 The guards checked the pods before the first eviction, and their decision becomes outdated while a slow batch is sent.
 """
 
-T = TypeVar("T")
-U = TypeVar("U")
-Patch: TypeAlias = Callable[[Target, Sequence[Json]], dict[str, Any]]
-PatchRequest: TypeAlias = tuple[Target, Sequence[Json]]
+type Patch = Callable[[Target, Sequence[Json]], dict[str, Any]]
+type PatchRequest = tuple[Target, Sequence[Json]]
 
 
 def list_objects(
@@ -79,7 +77,7 @@ def evict_pods(
     return send_all(send, pods, lambda: True)
 
 
-def send_all(
+def send_all[T, U](
     act: Callable[[T], U], items: Sequence[T], may_send: Callable[[], bool], at_once: int = AT_ONCE
 ) -> list[U | SimianError | None]:
     """Call ``act`` once for each item, in parallel, and return each call's result or error.

@@ -4,7 +4,7 @@ from __future__ import annotations
 
 import threading
 from collections.abc import Sequence
-from typing import Any, TypeAlias
+from typing import Any
 
 from msgspec import Struct, field
 
@@ -16,7 +16,7 @@ from simian_army.platforms.kubernetes.listing import ObjectLists, run_in_paralle
 from simian_army.platforms.kubernetes.metadata import Entry
 from simian_army.platforms.kubernetes.request import Call
 
-Objects: TypeAlias = Sequence[dict[str, Any]] | PlatformError
+type Objects = Sequence[dict[str, Any]] | PlatformError
 """All objects of one kind, or the error that prevented listing them."""
 
 

@@ -9,7 +9,7 @@ from collections.abc import Set as AbstractSet
 from contextlib import suppress
 from functools import partial
 from itertools import chain
-from typing import TypeVar, cast
+from typing import cast
 
 from msgspec import Struct, field
 
@@ -28,8 +28,6 @@ from simian_army.platforms.kubernetes.owners import owner_names
 from simian_army.platforms.kubernetes.service_backends import Backend, Endpoints, match_services, read_endpoints
 from simian_army.platforms.kubernetes.service_names import ServiceName
 from simian_army.platforms.kubernetes.settings import ClusterSettings
-
-T = TypeVar("T")
 
 
 class CallerSearch(Struct):
@@ -168,7 +166,7 @@ class CallerSearch(Struct):
 
         return self._cached(scope, read)
 
-    def _cached(self, key: str, read: Callable[[], T]) -> T:
+    def _cached[T](self, key: str, read: Callable[[], T]) -> T:
         clock = self.finder.lists.client.clock
         with self._lock:
             now = clock.monotonic()

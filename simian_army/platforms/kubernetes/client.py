@@ -7,7 +7,7 @@ from collections.abc import Callable, Hashable, Iterator
 from dataclasses import dataclass, field
 from http import HTTPStatus
 from io import BytesIO
-from typing import Any, TypeAlias, TypeVar
+from typing import Any
 
 from simian_army.core.clock import Clock, ServerDate, server_date
 from simian_army.core.errors import Forbidden, Gone, PlatformError, SimianError, Unknown
@@ -18,8 +18,6 @@ from simian_army.platforms.kubernetes.connections import Session
 from simian_army.platforms.kubernetes.errors import NotSentError, decode_object, error_for_status
 from simian_army.platforms.kubernetes.request import Call, Header, Message
 from simian_army.platforms.kubernetes.settings import ObjectDefaults
-
-T = TypeVar("T")
 
 TRIES = 3
 """The maximum number of attempts for a read request."""
@@ -33,10 +31,10 @@ Giving up early is safe even while reverting a fault, because a failed revert is
 _HEADERS_VALID = 1.0
 """How long to cache authentication headers, in seconds. Building them may read a file or run an exec plugin."""
 
-Started: TypeAlias = Callable[[bytes], None]
+type Started = Callable[[bytes], None]
 """A callback that receives the first bytes of a successful response, before the rest has arrived."""
 
-OnOpen: TypeAlias = Callable[[Callable[[], None]], None]
+type OnOpen = Callable[[Callable[[], None]], None]
 """A callback that receives a function with which another thread can abort a streamed response."""
 
 _INVALID_CREDENTIALS = "cannot send the request: this context's credentials contain invalid HTTP header characters"
@@ -151,7 +149,7 @@ class KubernetesClient:
         except Gone:
             return None
 
-    def shared(self, key: Hashable, read: Callable[[], T]) -> T:
+    def shared[T](self, key: Hashable, read: Callable[[], T]) -> T:
         """Return the result of ``read``, which must not be modified. A snapshot reuses it for the same ``key``."""
         del key
         return read()

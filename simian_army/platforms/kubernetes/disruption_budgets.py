@@ -5,7 +5,6 @@ from __future__ import annotations
 import json
 from collections.abc import Collection, Mapping, Sequence
 from functools import cached_property
-from typing import TypeAlias
 
 from simian_army.core.amounts import Amount
 from simian_army.core.errors import Gone, PlatformError
@@ -24,7 +23,7 @@ from simian_army.platforms.kubernetes.listing import ObjectLists, run_in_paralle
 from simian_army.platforms.kubernetes.metadata import Entry
 from simian_army.platforms.kubernetes.request import Call
 
-Label: TypeAlias = tuple[str, str]
+type Label = tuple[str, str]
 """A label's key and value."""
 
 
@@ -135,7 +134,7 @@ def healthy_status(spec: Json, pods: int) -> Json:
     return {**counts, "disruptionsAllowed": max(0, pods - needed)}
 
 
-Scaled: TypeAlias = tuple[str, str, str]
+type Scaled = tuple[str, str, str]
 """Namespace, kind and name of a workload."""
 
 

@@ -4,7 +4,7 @@ from __future__ import annotations
 
 import re
 from collections.abc import Callable
-from typing import Any, TypeVar
+from typing import Any
 
 import msgspec
 
@@ -35,7 +35,6 @@ _DENIED_BY_WEBHOOK = re.compile(r'admission webhook "[^"]*" denied the request')
 
 _ANONYMOUS = 'User "system:anonymous"'
 
-T = TypeVar("T")
 
 _objects = create_decoder(dict[str, Any])
 
@@ -57,7 +56,7 @@ def decode_object(host: str, call: Call, body: bytes) -> dict[str, Any]:
     return decode_response(host, call, body, _objects)
 
 
-def decode_response(host: str, call: Call, body: bytes | msgspec.Raw, decoder: Decoder[T]) -> T:
+def decode_response[T](host: str, call: Call, body: bytes | msgspec.Raw, decoder: Decoder[T]) -> T:
     """Decode a response body as the decoder's type.
 
     Raises:

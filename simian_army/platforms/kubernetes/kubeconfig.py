@@ -4,7 +4,7 @@ from __future__ import annotations
 
 from collections.abc import Iterator, Sequence
 from pathlib import Path
-from typing import Any, TypeVar
+from typing import Any
 from urllib.parse import quote
 
 import msgspec
@@ -14,7 +14,6 @@ from simian_army.core.values import Value, replace
 from simian_army.platforms.kubernetes.request import Header
 
 Entry = dict[str, Any]
-T = TypeVar("T")
 
 _HEADER_NAME = "!#$&'*+^`|"
 """Characters that are not URL-safe but are valid in an HTTP header name, and so need no percent-encoding there."""
@@ -155,7 +154,7 @@ def read_kubeconfig(paths: Sequence[Path]) -> Kubeconfig:
     return merged
 
 
-def _convert(entry: Entry, kind: type[T]) -> T:
+def _convert[T](entry: Entry, kind: type[T]) -> T:
     try:
         return convert({key: value for key, value in entry.items() if value is not None}, kind)
     except msgspec.ValidationError as error:

@@ -7,7 +7,7 @@ from collections.abc import Callable, Hashable, Iterable, Mapping, Sequence
 from concurrent.futures import Future, ThreadPoolExecutor
 from dataclasses import dataclass, field
 from functools import partial
-from typing import Any, ClassVar, TypeVar
+from typing import Any, ClassVar
 
 import msgspec
 
@@ -53,8 +53,6 @@ Without a limit, the entries for deleted objects would accumulate forever.
 """
 
 _RESTARTS = 3
-
-T = TypeVar("T")
 
 
 class PageReader(msgspec.Struct):
@@ -135,7 +133,7 @@ class ObjectLists:
         """
         return self.collect(call, lambda entry: entry)
 
-    def collect(self, call: Call, keep: Callable[[Entry], T | None], whole: Decoder[Any] = WHOLE) -> list[T]:
+    def collect[T](self, call: Call, keep: Callable[[Entry], T | None], whole: Decoder[Any] = WHOLE) -> list[T]:
         """List objects, call ``keep`` on each one, and return the results that are not None.
 
         Only one page of full objects is in memory at a time. For an optional custom resource whose CRD is not
@@ -160,13 +158,13 @@ class ObjectLists:
                 raise
         raise PlatformError(f"{self.client.host}: {call}: not tried")
 
-    def collect_each(
+    def collect_each[T](
         self, calls: Sequence[Call], keep: Callable[[Entry], T | None], whole: Decoder[Any] = WHOLE
     ) -> list[list[T]]:
         """Run ``collect`` for several list requests in parallel, and return the results in order."""
         return run_in_parallel(lambda call: self.collect(call, keep, whole), calls)
 
-    def _pages(self, call: Call, keep: Callable[[Entry], T | None], whole: Decoder[Any]) -> list[T]:
+    def _pages[T](self, call: Call, keep: Callable[[Entry], T | None], whole: Decoder[Any]) -> list[T]:
         decoder = MetadataDecoder(self.forms)
         found: list[T] = []
         unreadable: list[str] = []
@@ -207,9 +205,6 @@ class ObjectLists:
         self.unreadable += len(names)
         for name in names:
             warn("unreadable", resource=call.resource, name=name)
-
-
-U = TypeVar("U")
 
 
 class MetadataLists(Value):
@@ -268,7 +263,7 @@ class MetadataLists(Value):
         return meta
 
 
-def run_in_parallel(work: Callable[[T], U], items: Sequence[T]) -> list[U]:
+def run_in_parallel[T, U](work: Callable[[T], U], items: Sequence[T]) -> list[U]:
     """Return ``work(item)`` for each item, in order, running several calls concurrently."""
     if len(items) < 2:
         return [work(item) for item in items]

@@ -19,7 +19,7 @@ chart does not mount the key as a Secret volume, because the file would be group
 from __future__ import annotations
 
 from collections.abc import Iterable, Iterator, Mapping, Sequence
-from typing import Literal, NamedTuple, TypeAlias
+from typing import Literal, NamedTuple
 
 from simian_army.core.fault_options import BLAST_RADIUS, TARGET, FaultOptions, Permission
 from simian_army.core.kubernetes import workload_facts
@@ -157,7 +157,7 @@ def is_powerful(kind: object) -> bool:
     )
 
 
-Program: TypeAlias = Literal["agent", "watchdog", "leaver"]
+type Program = Literal["agent", "watchdog", "leaver"]
 """A component that needs RBAC permissions: the agent, its watchdog, or the uninstaller (``simian leave``)."""
 
 PROGRAMS: tuple[Program, ...] = ("agent", "watchdog", "leaver")

@@ -9,7 +9,7 @@ from __future__ import annotations
 import hashlib
 from collections import Counter, defaultdict
 from collections.abc import Callable, Iterable, Iterator, Mapping, Sequence
-from typing import Any, NamedTuple, TypeAlias
+from typing import Any, NamedTuple
 
 from simian_army.core.errors import NOTHING_CHANGED, PlatformError, SimianError
 from simian_army.core.log import warn
@@ -48,7 +48,7 @@ MAX_RESULTS = 100
 
 MAX_TEXT = 1000  # characters
 
-Place: TypeAlias = tuple[str, str]
+type Place = tuple[str, str]
 """A policy report's namespace and name."""
 
 

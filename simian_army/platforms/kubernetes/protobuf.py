@@ -10,7 +10,6 @@ from collections.abc import Iterable, Iterator, Sequence
 from datetime import UTC, datetime, timedelta
 from functools import cache
 from itertools import islice
-from typing import TypeAlias
 
 from simian_army.core.conversion import convert
 from simian_army.core.text import MAX_NAME, limited_texts
@@ -31,7 +30,7 @@ MAGIC = b"k8s\0"
 """The magic bytes at the start of every protobuf response from the API server."""
 
 
-Repeated: TypeAlias = dict[int, tuple[bytes, ...]]
+type Repeated = dict[int, tuple[bytes, ...]]
 """The raw messages in repeated protobuf fields, keyed by field tag."""
 
 

@@ -3,13 +3,13 @@
 from __future__ import annotations
 
 from collections.abc import Sequence
-from typing import Any, TypeAlias
+from typing import Any
 from urllib.parse import urlencode
 
 from simian_army.core.values import Value
 from simian_army.platforms.kubernetes.kinds import Kind
 
-Header: TypeAlias = tuple[str, str]
+type Header = tuple[str, str]
 
 _METHODS = {"create": "POST", "update": "PUT", "patch": "PATCH", "delete": "DELETE"}
 """Maps each Kubernetes write verb to its HTTP method. All other verbs use GET."""

@@ -6,7 +6,6 @@ Free capacity, pod affinity and pods in other namespaces are ignored, so a stran
 from __future__ import annotations
 
 from collections.abc import Iterator, Mapping, Sequence
-from typing import TypeAlias
 
 from simian_army.core.errors import Gone, PlatformError
 from simian_army.core.kubernetes.capacity import CONTROL_PLANE_TAINTS
@@ -42,7 +41,7 @@ class Volume(Value):
         return not keys or not all("zone" in key or "region" in key for key in keys)
 
 
-Volumes: TypeAlias = Mapping[tuple[str, str], Volume]
+type Volumes = Mapping[tuple[str, str], Volume]
 """Volumes by the namespace and name of their claim."""
 
 

@@ -12,7 +12,7 @@ from collections.abc import Set as AbstractSet
 from functools import reduce
 from itertools import chain
 from operator import sub
-from typing import Protocol, TypeAlias
+from typing import Protocol
 
 from simian_army.core.errors import PlatformError
 from simian_army.core.kubernetes.fields import at, items_at
@@ -31,10 +31,10 @@ MAX_NAMES = 100
 
 _NAME = re.compile(r"[a-z0-9][-a-z0-9.]*")  # anything else would be read as a pattern
 
-Endpoints: TypeAlias = Mapping[ServiceName, AbstractSet[str]]
+type Endpoints = Mapping[ServiceName, AbstractSet[str]]
 """The pods in each Service's EndpointSlices, and their owners, with names such as ``shop/StatefulSet/db``."""
 
-EndpointReader: TypeAlias = Callable[[Mapping[ServiceName, Json]], Endpoints]
+type EndpointReader = Callable[[Mapping[ServiceName, Json]], Endpoints]
 
 
 class ClusterReader(Protocol):

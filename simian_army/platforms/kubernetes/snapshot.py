@@ -8,7 +8,7 @@ from collections import defaultdict
 from collections.abc import Callable, Hashable, Mapping
 from copy import copy
 from functools import partial
-from typing import Any, TypeVar, cast
+from typing import Any, cast
 
 import msgspec
 
@@ -25,8 +25,6 @@ from simian_army.platforms.kubernetes.kinds import CONFIGMAP, SECRET, Kind
 from simian_army.platforms.kubernetes.metadata import Cursor, expect_list
 from simian_army.platforms.kubernetes.request import FEW, Call
 from simian_army.platforms.kubernetes.settings import ClusterSettings
-
-T = TypeVar("T")
 
 _READ_AS_REQUESTED = (SECRET, CONFIGMAP)
 """The kinds of which no more is read than was requested, because their objects may be confidential or very large."""
@@ -95,7 +93,7 @@ class Snapshot(KubernetesClient):
             raise Refused(f"{self.host}: {call}: this command only reads, so it cannot change the cluster")
         return super().act(call)
 
-    def shared(self, key: Hashable, read: Callable[[], T]) -> T:
+    def shared[T](self, key: Hashable, read: Callable[[], T]) -> T:
         """Return the result of the first ``read`` for this key, or raise its error."""
         results = self._results
         with self._locks.setdefault(key, threading.Lock()):

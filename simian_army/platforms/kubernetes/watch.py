@@ -12,7 +12,7 @@ from concurrent.futures import wait
 from dataclasses import dataclass, field
 from datetime import timedelta
 from functools import partial
-from typing import Annotated, Any, ClassVar, TypeVar
+from typing import Annotated, Any, ClassVar
 
 import msgspec
 from msgspec import Struct
@@ -54,8 +54,6 @@ WATCHED = frozenset({POD, NAMESPACE, *(KINDS[name] for name in MAKERS)})
 
 KEEP = 900.0
 """Seconds after which an unused cached list is dropped. The API server's watch history has expired by then anyway."""
-
-T = TypeVar("T")
 
 
 class Copy(Value):
@@ -257,7 +255,7 @@ class CopiedLists(ObjectLists):
         self._too_many = len(used) > MANY
         self._current = {} if self._too_many else self.copies.update(used)
 
-    def collect(self, call: Call, keep: Callable[[Entry], T | None], whole: Decoder[Any] = WHOLE) -> list[T]:
+    def collect[T](self, call: Call, keep: Callable[[Entry], T | None], whole: Decoder[Any] = WHOLE) -> list[T]:
         is_copied = call.partial and call.kind in WATCHED
         if is_copied:
             self._used.add(call)

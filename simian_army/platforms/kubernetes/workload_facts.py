@@ -9,7 +9,6 @@ from __future__ import annotations
 from collections import defaultdict
 from collections.abc import Callable, Collection, Mapping, Sequence
 from functools import partial
-from typing import TypeVar
 
 import msgspec
 
@@ -78,8 +77,6 @@ from simian_army.platforms.kubernetes.rescheduling import (
     list_volumes,
 )
 from simian_army.platforms.kubernetes.service_backends import Backend, ClusterReader, match_services, read_endpoints
-
-T = TypeVar("T")
 
 
 class Workload(Value):
@@ -187,7 +184,7 @@ class WorkloadFacts(Value):
                     stuck_pods[budget.scope, budget.name] = found or []
         return stuck_pods
 
-    def _try(self, resource: str, read: Callable[[ObjectLists], T]) -> T | None:
+    def _try[T](self, resource: str, read: Callable[[ObjectLists], T]) -> T | None:
         """Return the result of ``read``, or None if it fails. A repeated failure is logged once."""
         try:
             found = read(self.lists)

@@ -7,7 +7,7 @@ from __future__ import annotations
 
 from collections.abc import Mapping, Sequence
 from concurrent.futures import ThreadPoolExecutor
-from typing import Any, TypeAlias
+from typing import Any
 
 from msgspec import Struct, field
 
@@ -23,10 +23,10 @@ MAX_REQUESTS = 8
 SEND_FOR = 10.0
 """The time limit for sending a batch of removal requests, in seconds. The next attempt removes any remaining toxics."""
 
-Proxies: TypeAlias = Mapping[str, dict[str, Any] | str]
+type Proxies = Mapping[str, dict[str, Any] | str]
 """Maps each proxy name to the proxy's fields, or to an error message if the proxy cannot be read."""
 
-Toxic: TypeAlias = tuple[str, str]
+type Toxic = tuple[str, str]
 """A ``(proxy name, toxic name)`` pair that identifies the toxics of one fault.
 
 A fault's toxics are named ``NAME.1``, ``NAME.2`` and so on. The pair holds just ``NAME``.

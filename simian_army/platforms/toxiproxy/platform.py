@@ -6,7 +6,7 @@ from collections import defaultdict
 from collections.abc import Callable, Collection, Iterator, Sequence
 from concurrent.futures import ThreadPoolExecutor
 from functools import partial
-from typing import Any, TypeVar
+from typing import Any
 
 from simian_army.core.clock import Clock, SystemClock, read_clocks
 from simian_army.core.errors import PlatformError, SimianError, WrongPlace
@@ -20,8 +20,6 @@ from simian_army.platforms.toxiproxy.client import ToxiproxyClient
 from simian_army.platforms.toxiproxy.marks import marked_toxics, names_for, toxic_name
 from simian_army.platforms.toxiproxy.server import PLATFORM, ProxyServer, find_proxies, id_of, selected_servers
 from simian_army.platforms.toxiproxy.settings import ToxiproxySettings
-
-T = TypeVar("T")
 
 
 class Toxiproxy(Value):
@@ -155,7 +153,7 @@ class Toxiproxy(Value):
         return Identity(self.name, server.endpoint, server.endpoint, self.settings.embedded)
 
 
-def _each(servers: Sequence[ProxyServer], read: Callable[[ProxyServer], T]) -> list[T]:
+def _each[T](servers: Sequence[ProxyServer], read: Callable[[ProxyServer], T]) -> list[T]:
     """Call ``read`` concurrently for each server, and return the results in order.
 
     If any calls fail, raise the error from the first failing server in the list.

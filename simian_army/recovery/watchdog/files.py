@@ -7,7 +7,7 @@ import os
 from collections.abc import Iterator, Sequence
 from contextlib import contextmanager, suppress
 from pathlib import Path
-from typing import IO, TypeAlias
+from typing import IO
 
 from msgspec import Struct, field
 
@@ -20,7 +20,7 @@ ACKNOWLEDGED = ".seen"
 REVERTED = ".ended"
 FAILED = ".failed"
 
-FileVersion: TypeAlias = tuple[int, int]
+type FileVersion = tuple[int, int]
 """Identifies a version of a file by its inode and its modification time in nanoseconds."""
 
 

@@ -11,7 +11,6 @@ from contextlib import suppress
 from dataclasses import dataclass, field
 from datetime import datetime
 from functools import partial
-from typing import TypeAlias
 
 from simian_army.core.clock import Clock
 from simian_army.core.events import HeldFault
@@ -43,7 +42,7 @@ LAST_RETRY = 30.0
 
 WORKERS = 8
 
-Submit: TypeAlias = Callable[[Callable[[], None]], object]
+type Submit = Callable[[Callable[[], None]], object]
 """A callable that runs a function in another thread."""
 
 log = logging.getLogger(__name__)

@@ -7,12 +7,12 @@ to revert the fault.
 from __future__ import annotations
 
 from collections.abc import Sequence
-from typing import Literal, Protocol, TypeAlias
+from typing import Literal, Protocol
 
 from simian_army.core.errors import SimianError
 from simian_army.core.values import Value
 
-Role: TypeAlias = Literal["agent", "undertaker"]
+type Role = Literal["agent", "undertaker"]
 """The process that writes a heartbeat: the agent, or the watchdog, which is called ``undertaker`` in stored data."""
 
 

@@ -7,13 +7,12 @@ from __future__ import annotations
 
 from collections.abc import Iterable, Mapping
 from math import inf
-from typing import TypeAlias
 
 from simian_army.core.resilience.experiments import Conditions, Experiment
 from simian_army.core.resilience.model import ResilienceReport, ResilienceTest, Weakness
 from simian_army.core.values import replace
 
-Unsettled: TypeAlias = Mapping[tuple[str, str], tuple[Experiment, ...]]
+type Unsettled = Mapping[tuple[str, str], tuple[Experiment, ...]]
 """The experiments that have yet to pass, oldest first, keyed by test title and weakness ID."""
 
 UNRECORDED = Experiment("")

@@ -3,17 +3,17 @@
 from __future__ import annotations
 
 from collections.abc import Mapping, Sequence
-from typing import Annotated, Literal, TypeAlias, get_args
+from typing import Annotated, Literal, get_args
 
 from msgspec import Meta
 
 from simian_army.core.resilience.dependency_facts import ORIGINAL_COLUMNS, Cell, DependencyFacts, RouteFacts
 from simian_army.core.values import Value
 
-RouteEffect: TypeAlias = Literal["hangs", "fails", "slows down", "recovers", "works", "not used"]
+RouteEffect = Literal["hangs", "fails", "slows down", "recovers", "works", "not used"]
 """The effects on the tested routes, worst first."""
 
-Startup: TypeAlias = Literal["cannot restart", "starts"]
+type Startup = Literal["cannot restart", "starts"]
 
 SLOWER = 1.0
 """The seconds by which a successful request must exceed its usual latency to count as slowed down.

@@ -7,7 +7,6 @@ import threading
 from collections import deque
 from collections.abc import Callable, Sequence
 from http.client import HTTPException
-from typing import TypeAlias
 
 from simian_army.core.clock import Clock
 from simian_army.sidecar.proxy_pod.messages import Measurement
@@ -15,7 +14,7 @@ from simian_army.sidecar.proxy_pod.messages import Measurement
 KEPT = 100
 """The number of recent requests that a measurement covers."""
 
-Send: TypeAlias = Callable[[], None]
+type Send = Callable[[], None]
 """A function that sends one request and waits for the response.
 
 If the request fails, it raises ``OSError`` or ``http.client.HTTPException``.

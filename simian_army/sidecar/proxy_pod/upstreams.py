@@ -12,11 +12,10 @@ import socket
 import sys
 from collections.abc import Callable, Iterable, Sequence
 from ipaddress import IPv4Address, IPv4Network, IPv6Address, IPv6Network, ip_address, ip_network
-from typing import TypeAlias
 
 from simian_army.sidecar.proxy_pod.messages import OutsideHost, ProxySpec
 
-Resolve: TypeAlias = Callable[[str], Sequence[str]]
+type Resolve = Callable[[str], Sequence[str]]
 """A function that resolves a host to its addresses, or raises ``OSError`` if there are none."""
 
 ALWAYS_BLOCKED = (

@@ -4,7 +4,7 @@ from __future__ import annotations
 
 import re
 from collections.abc import Iterator
-from typing import TypeAlias, cast
+from typing import cast
 
 from simian_army.core.fault_options import FaultOptions
 from simian_army.core.model import Fault, Json, Mark, Target
@@ -13,7 +13,7 @@ from simian_army.core.proxy_faults import PROXY_POD_FAULTS, ProxyPodFault
 from simian_army.testing.diff import json_error
 from simian_army.testing.lifecycle import FaultHarness, expect
 
-Permission: TypeAlias = tuple[str, ...]
+type Permission = tuple[str, ...]
 
 _KIND_NAME = re.compile(r"[a-z0-9]+(-[a-z0-9]+)*")
 _PERMISSION_LENGTHS = {"kubernetes": 4, "aws": 1}

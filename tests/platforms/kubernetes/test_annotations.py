@@ -5,7 +5,7 @@ from __future__ import annotations
 from collections.abc import Callable, Iterator
 from contextlib import closing
 from datetime import UTC, datetime, timedelta
-from typing import Any, TypeVar
+from typing import Any
 
 import pytest
 
@@ -23,7 +23,6 @@ from tests.platforms.kubernetes.grounds import Ground
 from tests.platforms.kubernetes.stub import FakeApi, connected, meta, obj, status
 from tests.stub_server import Reply, Request, serving
 
-T = TypeVar("T")
 KUBECTL = "an unknown user (field manager kubectl-annotate)"
 NAME = "simian-army-halt"
 
@@ -77,7 +76,7 @@ def test_a_namespace_is_halted_by_its_own_annotation(ground: Ground, halts: Halt
     assert halts.on_namespaces(["default"]) == {}
 
 
-def ask(
+def ask[T](
     answer: Callable[[Request], Reply],
     question: Callable[[HaltAnnotations], T],
     confined: tuple[str, ...] | None = None,

@@ -112,7 +112,7 @@ class Connection:
             response.begin()
             try:
                 response.read()
-            except (ConnectionError, HTTPException):
+            except ConnectionError, HTTPException:
                 return "partial", response.status, False
             return "answered", response.status, not response.will_close
 

@@ -7,7 +7,6 @@ from contextlib import AbstractContextManager, nullcontext
 from functools import partial
 from itertools import pairwise, takewhile
 from statistics import median
-from typing import TypeVar
 
 from msgspec.structs import replace
 
@@ -29,7 +28,6 @@ from tools.weaknesses.reference.facts import (
 from tools.weaknesses.reference.replica import SLOW, START_LIMIT, Replica
 from tools.weaknesses.reference.server import PAUSE, FailingServer
 
-T = TypeVar("T", Outage, Failover)
 Failure = Callable[[], AbstractContextManager[None]]
 
 STOPPED = 45
@@ -142,7 +140,7 @@ class DependencyObserver:
     def _drop_liveness(self) -> None:
         self._template = self._workload.variant(livenessProbe=None)
 
-    def _unhidden(self, scenario: Callable[[], T]) -> T:
+    def _unhidden[T: (Outage, Failover)](self, scenario: Callable[[], T]) -> T:
         """Observe a scenario, and again without the liveness probe if that cut it short."""
         found = self._workload.observe(scenario, self._template)
         if not by_probe(found.restart):

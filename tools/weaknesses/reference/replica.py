@@ -9,7 +9,6 @@ from collections.abc import Callable, Iterable
 from contextlib import AbstractContextManager
 from dataclasses import dataclass
 from statistics import median
-from typing import TypeVar
 
 from tools.cluster.api import Obj
 from tools.cluster.waiting import CLOCK, NeverError, pause
@@ -19,7 +18,6 @@ from tools.weaknesses.reference.machine import UnreliableError
 from tools.weaknesses.reference.pods import Pod
 from tools.weaknesses.services import Service
 
-T = TypeVar("T")
 ATTEMPTS = 3
 START_LIMIT = 420
 SLOW = 0.5
@@ -100,7 +98,7 @@ class Replica(ABC):
             pause(0.5)
         return False
 
-    def observe(self, scenario: Callable[[], T], template: Obj | None = None) -> T:
+    def observe[T](self, scenario: Callable[[], T], template: Obj | None = None) -> T:
         """Run a scenario on a healthy pod of the real template, or another one. Repeat it if it was disturbed."""
         for _ in range(ATTEMPTS):
             try:

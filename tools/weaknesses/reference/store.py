@@ -8,7 +8,6 @@ import threading
 from collections.abc import Iterator, Mapping
 from functools import cache
 from pathlib import Path
-from typing import TypeVar
 
 import msgspec
 
@@ -18,7 +17,6 @@ from tools.weaknesses.manifests import deployment
 from tools.weaknesses.reference.facts import Observation
 from tools.weaknesses.services import Service
 
-T = TypeVar("T")
 OBSERVATIONS = Path(__file__).with_name("observations")
 _SOURCES = Path(__file__).parents[1]
 _WIDTH = 120
@@ -30,7 +28,7 @@ def load_observations(folder: Path = OBSERVATIONS) -> dict[str, Observation]:
     return {file.stem: read(file, Observation) for file in sorted(folder.glob("*.json"))}
 
 
-def read(file: Path, kind: type[T]) -> T:
+def read[T](file: Path, kind: type[T]) -> T:
     """Return a value that ``write`` has stored."""
     with _decoding:
         return msgspec.json.decode(file.read_bytes(), type=kind)  # noqa: TID251 - may not import simian_army

@@ -10,7 +10,7 @@ from __future__ import annotations
 import copy
 from collections import Counter
 from collections.abc import Callable, Iterator, Sequence
-from typing import Any, TypeAlias
+from typing import Any
 
 from simian_army.core.errors import Conflict, Gone
 from simian_army.core.model import Json, Target
@@ -21,10 +21,10 @@ OUR_MANAGER = "simian-army"
 
 TRIES = 10
 
-Owner: TypeAlias = tuple[str, str, str, str]
+type Owner = tuple[str, str, str, str]
 """Identifies a ``managedFields`` entry by its manager, operation (Apply or Update), subresource and API version."""
 
-Path: TypeAlias = Sequence[str]
+type Path = Sequence[str]
 """The path of a field, such as ``("spec", "replicas")``."""
 
 

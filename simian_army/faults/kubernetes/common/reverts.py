@@ -3,7 +3,6 @@
 from __future__ import annotations
 
 from collections.abc import Callable
-from typing import TypeAlias
 
 from simian_army.core import marks
 from simian_army.core.errors import Conflict, Gone, Refused, SimianError, Unknown
@@ -40,7 +39,7 @@ class UndoPatch(Value):
     postponed: bool = False
 
 
-MakeUndo: TypeAlias = Callable[[Json], UndoPatch]
+type MakeUndo = Callable[[Json], UndoPatch]
 """A function that takes an object's current state, and returns the patch that undoes the fault.
 
 It must work even if the object has lost the label and annotation that mark the fault.

@@ -18,7 +18,7 @@ from __future__ import annotations
 
 import json
 from collections.abc import Iterable, Iterator, Mapping, Sequence
-from typing import Any, TypeAlias
+from typing import Any
 
 from simian_army.core.errors import Forbidden, PlatformError
 from simian_army.core.kubernetes.label_selectors import compile_selector
@@ -81,7 +81,7 @@ They can appear in a Service's ``loadBalancerClass``, or in a route's controller
 _GROUPS = {"cloud.google.com/neg": "exposed_ports", "cloud.google.com/neg-status": "network_endpoint_groups"}
 """Maps each Google Cloud network endpoint group (NEG) annotation to the JSON field that lists the ports."""
 
-Found: TypeAlias = Mapping[str, Sequence[dict[str, Any]] | PlatformError]
+type Found = Mapping[str, Sequence[dict[str, Any]] | PlatformError]
 
 
 class EndpointUsers(Value):

@@ -5,7 +5,7 @@ from __future__ import annotations
 from collections.abc import Sequence
 from contextlib import ExitStack, suppress
 from datetime import datetime
-from typing import Literal, TypeAlias
+from typing import Literal
 
 from simian_army.app.cluster import kubernetes_of
 from simian_army.app.context import Context
@@ -29,7 +29,7 @@ from simian_army.results.resilience.closing import without_doubtful_passes
 from simian_army.results.resilience.published import ANNOTATION, Summary, parse_summary, write_summary
 from simian_army.results.view import view_ended_run
 
-PublicationState: TypeAlias = Literal[
+type PublicationState = Literal[
     "published", "stopped", "forbidden", "changes spec", "changed spec", "unknown", "failed"
 ]
 

@@ -6,7 +6,6 @@ It is printed for the user who ran the test, and never stored: a command's argum
 from __future__ import annotations
 
 from collections.abc import Callable, Iterator, Mapping, Sequence
-from typing import TypeAlias
 
 from simian_army.core.printed_commands import as_called
 from simian_army.core.resilience.experiments import Experiment
@@ -31,7 +30,7 @@ class Repeat(Value):
     notes: Sequence[str] = ()
 
 
-Repeater: TypeAlias = Callable[[ResilienceReport, ResilienceTest, Weakness], Sequence[Repeat]]
+Repeater = Callable[[ResilienceReport, ResilienceTest, Weakness], Sequence[Repeat]]
 
 
 def local_repeater(options: TestOptions, environment: Mapping[str, str]) -> Repeater:

@@ -4,7 +4,6 @@ from __future__ import annotations
 
 import os
 from collections.abc import Sequence
-from typing import TypeAlias
 
 from msgspec import to_builtins
 
@@ -37,7 +36,7 @@ from simian_army.terminal.personal import config_for_test
 from simian_army.terminal.report_files import save_reports
 from simian_army.terminal.result import print_test_result
 
-TestedRun: TypeAlias = tuple[Result, Sequence[ResilienceReport]]
+type TestedRun = tuple[Result, Sequence[ResilienceReport]]
 
 
 def show_local_run(options: TestOptions) -> TestedRun:

@@ -4,9 +4,9 @@ from __future__ import annotations
 
 from collections.abc import Iterable, Mapping
 from pathlib import PurePosixPath
-from typing import Literal, TypeAlias
+from typing import Literal
 
-Language: TypeAlias = Literal["", "Go", "Java", "Node.js", "PHP", "Python", "Ruby", ".NET"]
+type Language = Literal["", "Go", "Java", "Node.js", "PHP", "Python", "Ruby", ".NET"]
 """Empty if it is unknown."""
 
 _PROGRAMS: Mapping[Language, str] = {

@@ -7,7 +7,6 @@ can tell the two apart.
 from __future__ import annotations
 
 from collections.abc import Callable, Iterator
-from typing import TypeVar
 
 from simian_army.core.resilience.experiments import START
 from simian_army.core.resilience.model import OpeningNote
@@ -15,17 +14,15 @@ from simian_army.features.resilience.procedures.context import CredentialsReject
 from simian_army.features.resilience.procedures.session import LastingRejection
 from simian_army.features.resilience.replica import NotApplicable, NotTested
 
-_Observed = TypeVar("_Observed")
-
 _STARTS = {START: "a start", "cold_start": "a start without the dependency"}
 """The experiments that send requests before their replica can serve a login."""
 
 _REPEATED = OpeningNote("The credentials from --login were rejected, so an experiment is repeated with new ones.")
 
 
-def with_valid_credentials(
-    context: ExperimentContext, event: str, observe: Callable[[], Iterator[_Observed]]
-) -> Iterator[_Observed]:
+def with_valid_credentials[Observed](
+    context: ExperimentContext, event: str, observe: Callable[[], Iterator[Observed]]
+) -> Iterator[Observed]:
     """Yield an experiment's observations. If its credentials expire, log in again and start over.
 
     Raises:
@@ -40,9 +37,9 @@ def with_valid_credentials(
         yield from _observe_after_login(context, event, observe)
 
 
-def _observe_after_login(
-    context: ExperimentContext, event: str, observe: Callable[[], Iterator[_Observed]]
-) -> Iterator[_Observed]:
+def _observe_after_login[Observed](
+    context: ExperimentContext, event: str, observe: Callable[[], Iterator[Observed]]
+) -> Iterator[Observed]:
     context.warn(_REPEATED)
     context.announce("logging in again to repeat the experiment, because the credentials have expired")
     context.serve()  # an experiment that begins with a start cannot log in
@@ -60,7 +57,7 @@ def _observe_after_login(
         ) from error
 
 
-def _observe(context: ExperimentContext, observe: Callable[[], Iterator[_Observed]]) -> Iterator[_Observed]:
+def _observe[Observed](context: ExperimentContext, observe: Callable[[], Iterator[Observed]]) -> Iterator[Observed]:
     """Yield the observations, with rejections only if a fresh replica accepts the same credentials.
 
     Raises:

@@ -3,13 +3,12 @@
 from __future__ import annotations
 
 from collections.abc import Callable
-from typing import TypeAlias
 
 from simian_army.features.resilience.harness.messages import Step
 from simian_army.features.resilience.observations.timeline import Period
 from simian_army.features.resilience.replica import POLL_RARELY, NotTested, Replica
 
-Condition: TypeAlias = Callable[[Period], object]
+type Condition = Callable[[Period], object]
 
 LONGEST_WINDOW = 180.0
 """The longest time to wait for a probe to have its effect.

@@ -6,7 +6,6 @@ import re
 from collections import Counter
 from collections.abc import Callable, Iterator, Mapping, Sequence
 from datetime import date
-from typing import TypeAlias
 
 from simian_army.core.resilience.dependency_facts import DependencyFacts
 from simian_army.core.resilience.model import (
@@ -28,7 +27,7 @@ from simian_army.results.resilience.result import patch_command
 from simian_army.results.resilience.skipped_checks import skipped_checks
 from simian_army.results.resilience.untested import DOES_NOT_APPLY, shown_result
 
-ToYaml: TypeAlias = Callable[[VerifiedPatch], str]
+type ToYaml = Callable[[VerifiedPatch], str]
 """Returns a patch as YAML. It is an argument because reports sit below the package that knows YAML."""
 
 STATUS_OF_ROW: Mapping[str, Status] = {

@@ -5,7 +5,6 @@ from __future__ import annotations
 import threading
 from collections.abc import Callable, Iterator, Sequence
 from contextlib import AbstractContextManager, ExitStack, contextmanager
-from typing import TypeAlias
 
 from msgspec import Struct, field
 
@@ -14,7 +13,7 @@ from simian_army.features.resilience.fixes import Fix
 from simian_army.features.resilience.observations.traffic import finished
 from simian_army.features.resilience.replica import Replica, Replicas, Setup, Stopped, Waiting, wait_silently
 
-OpenReplicas: TypeAlias = Callable[[Progress], AbstractContextManager[Replicas]]
+type OpenReplicas = Callable[[Progress], AbstractContextManager[Replicas]]
 
 _STOP_POLL = 0.2
 """The seconds within which a thread that waits for its turn notices Ctrl-C."""

@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 from collections.abc import Callable, Collection, Iterable
-from typing import Generic, Literal, TypeVar
+from typing import Literal
 
 from simian_army.core.resilience.experiments import Experiment
 from simian_army.core.values import Value, replace
@@ -14,8 +14,6 @@ from simian_army.features.resilience.planning.languages import Language
 from simian_army.features.resilience.planning.libraries import Library
 from simian_army.features.resilience.planning.software import Software
 from simian_army.features.resilience.verdicts.advice import Advice, Setting, select_advice
-
-Observed = TypeVar("Observed")
 
 
 class Verdict(Value):
@@ -83,7 +81,7 @@ def not_applicable(reason: str) -> Verdict:
     return Verdict("not tested", reason, is_shown=False, is_needed=False)
 
 
-class Check(Value, Generic[Observed]):
+class Check[Observed](Value):
     """One weakness: how to recognise it, and what to do about it.
 
     - ``id``: the name in reports and exemptions. It is stored, so it never changes.

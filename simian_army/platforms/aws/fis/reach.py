@@ -4,7 +4,7 @@ from __future__ import annotations
 
 import json
 from collections.abc import Callable, Iterable, Iterator, Mapping, Sequence
-from typing import Any, TypeAlias
+from typing import Any
 
 from simian_army.core.errors import Gone, PlatformError
 from simian_army.core.kubernetes.fields import at
@@ -25,7 +25,7 @@ from simian_army.platforms.aws.request_size import parts
 from simian_army.platforms.aws.resources.caches import GROUP as CACHE_GROUP
 from simian_army.platforms.aws.resources.databases import hosts_of
 
-Found: TypeAlias = tuple[Target, Json]
+type Found = tuple[Target, Json]
 """A target and its description from the AWS API. The description is empty if it was not fetched."""
 
 _GATEWAYS = ("natgateway", "transitgateway", "gatewayloadbalancer", "gatewayloadbalancerendpoint", "vpcendpoint")

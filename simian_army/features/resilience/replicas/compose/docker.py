@@ -7,7 +7,6 @@ import shlex
 import subprocess
 from collections.abc import Mapping, Sequence
 from pathlib import Path
-from typing import TypeVar
 
 import msgspec
 
@@ -32,8 +31,6 @@ _SELECTORS = (
 _DEFAULT_FILES = ("compose.yaml", "compose.yml", "docker-compose.yaml", "docker-compose.yml")
 _KEEP_ORPHANS = {"COMPOSE_REMOVE_ORPHANS": "false", "COMPOSE_IGNORE_ORPHANS": "true"}
 """The sidecar starts first, so Compose takes it for an orphan when the service starts."""
-
-T = TypeVar("T")
 
 
 class DockerError(UsageError):
@@ -69,7 +66,7 @@ class Docker:
             raise DockerError(f"docker {words[0]} failed: {one_line(last_line, _LONGEST_ERROR)}")
         return done.stdout
 
-    def read(self, kind: type[T], *words: str) -> T:
+    def read[T](self, kind: type[T], *words: str) -> T:
         """Return a command's parsed JSON output, or raise ``DockerError``."""
         try:
             return decode(self.run(*words), kind)

@@ -4,7 +4,7 @@ from __future__ import annotations
 
 from collections.abc import Callable, Iterator, Mapping
 from contextlib import suppress
-from typing import Self, TypeAlias
+from typing import Self
 
 from msgspec import Struct, field
 
@@ -22,10 +22,10 @@ from simian_army.platforms.kubernetes.facts import at, items_at
 CHECK_EVERY = 5.0
 """The seconds between checks. Each one queries the API server, but a real replica must not wait long for its place."""
 
-Troubles: TypeAlias = Mapping[str, str]
+type Troubles = Mapping[str, str]
 """Describes the replicas that cannot be created or scheduled, by the UID of the object that reports each one."""
 
-_Reader: TypeAlias = Callable[[KubernetesResiliencePort, Workload], Troubles]
+type _Reader = Callable[[KubernetesResiliencePort, Workload], Troubles]
 _DISPLACED = ("PreemptionByScheduler", "EvictionByEvictionAPI")
 
 

@@ -7,7 +7,6 @@ import socket
 from collections.abc import Iterator, Mapping, Sequence
 from contextlib import suppress
 from random import Random
-from typing import TypeAlias
 
 import psutil
 
@@ -15,7 +14,7 @@ from simian_army.core.values import replace
 from simian_army.features.resilience.replicas.local.addresses import Command
 from simian_army.features.resilience.replicas.local.sockets import IPV4, LOOPBACKS, sockets_of
 
-Listeners: TypeAlias = Mapping[int, Sequence[int]]
+type Listeners = Mapping[int, Sequence[int]]
 """The PIDs that listen on each port. Those of other users are missing."""
 
 _PLACEHOLDER = re.compile(r"(?<![${])\{port\}")
