@@ -12,7 +12,6 @@ from functools import partial
 from simian_army.core.approvals import to_event_data
 from simian_army.core.attempts import Attempt
 from simian_army.core.callers import nearest_callers
-from simian_army.core.clock import FRESH, carried_forward
 from simian_army.core.errors import AlreadyThere, PlatformError, Refused
 from simian_army.core.events import HeldFault, Phase, Run
 from simian_army.core.fault_events import decision_rows, finding_data, intent_data, subjects_data
@@ -24,6 +23,7 @@ from simian_army.core.payloads.results import ResilienceData
 from simian_army.core.payloads.runs import FailureData, RunData
 from simian_army.core.printed_commands import for_others
 from simian_army.core.protocols import ConfiguredMonkey, Monkey
+from simian_army.core.server_clock import FRESH, carried_forward
 from simian_army.core.spare import about_fault
 from simian_army.core.subjects import Location
 from simian_army.core.targets import is_harmed

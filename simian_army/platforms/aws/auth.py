@@ -11,8 +11,9 @@ from contextlib import contextmanager, suppress
 from dataclasses import dataclass, field
 from typing import Any
 
-from simian_army.core.clock import Clock, ServerDate, server_date
+from simian_army.core.clock import Clock
 from simian_army.core.errors import ConfigError, WrongPlace
+from simian_army.core.server_clock import ServerDate, server_date
 from simian_army.core.values import Value
 from simian_army.platforms.aws import sessions
 from simian_army.platforms.aws.denials import StaleCredentials

@@ -11,7 +11,7 @@ from typing import Any
 from msgspec import field
 
 from simian_army.core import marks
-from simian_army.core.clock import Clock, SystemClock, is_fresh, read_clocks
+from simian_army.core.clock import Clock, SystemClock
 from simian_army.core.cloud_problems import CloudProblems
 from simian_army.core.errors import Gone, PlatformError, SimianError, Unknown
 from simian_army.core.kubernetes.fields import at
@@ -19,6 +19,7 @@ from simian_army.core.log import warn
 from simian_army.core.model import Evidence, Health, Identity, Json, Mark, Selector, Target
 from simian_army.core.patterns import Scopes
 from simian_army.core.protocols import FaultKind
+from simian_army.core.server_clock import is_fresh, read_clocks
 from simian_army.core.tag_spellings import with_usual_tags
 from simian_army.core.values import Value, replace
 from simian_army.platforms.aws import facts, mark_writer

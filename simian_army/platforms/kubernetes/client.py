@@ -9,8 +9,9 @@ from http import HTTPStatus
 from io import BytesIO
 from typing import Any
 
-from simian_army.core.clock import Clock, ServerDate, server_date
+from simian_army.core.clock import Clock
 from simian_army.core.errors import Forbidden, Gone, PlatformError, SimianError, Unknown
+from simian_army.core.server_clock import ServerDate, server_date
 from simian_army.core.text import whole_number
 from simian_army.core.values import Value, replace
 from simian_army.platforms import user_agent

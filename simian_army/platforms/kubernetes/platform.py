@@ -6,7 +6,7 @@ from collections.abc import Callable, Collection, Iterator, Sequence
 from functools import partial
 
 from simian_army.core import marks
-from simian_army.core.clock import Clock, SystemClock, read_clocks
+from simian_army.core.clock import Clock, SystemClock
 from simian_army.core.errors import Forbidden, PlatformError
 from simian_army.core.fault_options import FaultOptions
 from simian_army.core.log import warn
@@ -16,6 +16,7 @@ from simian_army.core.patterns import Scopes
 from simian_army.core.ports.kubernetes import ObjectEvent
 from simian_army.core.printed_commands import how_to_grant
 from simian_army.core.protocols import FaultKind
+from simian_army.core.server_clock import read_clocks
 from simian_army.core.targets import PLACES
 from simian_army.core.text import join_first
 from simian_army.core.values import replace

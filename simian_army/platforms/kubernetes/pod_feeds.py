@@ -16,13 +16,13 @@ from functools import partial
 
 from msgspec import Struct, field
 
-from simian_army.core.clock import read_clocks, whole_seconds_ahead
 from simian_army.core.errors import Forbidden, PlatformError
 from simian_army.core.kubernetes.label_selectors import selector_to_query
 from simian_army.core.kubernetes.pod_problems import WorkloadProblems
 from simian_army.core.kubernetes.pods import Callers, PodListener, PodState, Preemption, pod_group
 from simian_army.core.model import Target
 from simian_army.core.patterns import Scopes
+from simian_army.core.server_clock import read_clocks, whole_seconds_ahead
 from simian_army.core.text import whole_number
 from simian_army.core.threads import in_background, start_thread
 from simian_army.core.values import replace
