@@ -24,7 +24,7 @@ from benchmarks.parts.server import server_process
 from simian_army.app.context import read_config
 from simian_army.app.platforms import EMBEDDED_URLS
 from simian_army.console.secret import issue_secret
-from simian_army.core.clock import SystemClock
+from simian_army.core.util.clock import SystemClock
 from tools.cluster.process import Part
 from tools.cluster.waiting import pause, until
 from tools.figures import Figure, report_figures

@@ -13,7 +13,7 @@ from statistics import median
 from tempfile import TemporaryDirectory
 from time import perf_counter
 
-from simian_army.core.targets import HALT
+from simian_army.core.model.targets import HALT
 from simian_army.embedded.kube.server import KubeServer
 from tools.figures import Figure, report_figures
 

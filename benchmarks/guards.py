@@ -12,11 +12,11 @@ from time import process_time
 from timeit import repeat
 from zoneinfo import ZoneInfo
 
-from simian_army.core.attempts import Attempt
-from simian_army.core.events import Phase
-from simian_army.core.model import Fault, Level, Target
-from simian_army.core.protocols import Guard, Scene
-from simian_army.core.values import replace
+from simian_army.core.events.attempts import Attempt
+from simian_army.core.events.event import Phase
+from simian_army.core.model.entities import Fault, Level, Target
+from simian_army.core.plugins.protocols import Guard, Scene
+from simian_army.core.util.values import replace
 from simian_army.engine.screen import screen_targets
 from simian_army.safety.blackout import BlackoutGuard
 from simian_army.safety.blast_radius import BlastRadiusGuard

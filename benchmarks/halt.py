@@ -15,8 +15,8 @@ from urllib.request import Request, urlopen
 
 from benchmarks.parts.agent import EVENTS, KEY, holding_agent, new_fault, seconds_until_reverted
 from benchmarks.parts.fake_platform import CLOCK, FakeFault, fake_targets
-from simian_army.core.events import Phase
-from simian_army.core.targets import HALT
+from simian_army.core.events.event import Phase
+from simian_army.core.model.targets import HALT
 from simian_army.embedded.kube.server import KubeServer
 from simian_army.ledger.ledger import SqlLedger
 from simian_army.platforms.kubernetes.halts import HaltAnnotations

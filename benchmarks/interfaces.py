@@ -23,8 +23,8 @@ from benchmarks.parts.process import Cost, cpu_seconds, megabytes, run_from_laun
 from benchmarks.parts.slow_link import SlowLink, slow_link
 from simian_army.app.context import read_config
 from simian_army.console.secret import issue_secret
-from simian_army.core.events import Phase
-from simian_army.core.payloads.runs import SummaryData
+from simian_army.core.events.event import Phase
+from simian_army.core.events.payloads.runs import SummaryData
 from simian_army.ledger.ledger import SqlLedger
 from simian_army.ledger.rows import canonical_json
 from simian_army.results.model import EXIT_CODES

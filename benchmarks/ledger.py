@@ -22,10 +22,10 @@ from zoneinfo import ZoneInfo
 
 import psycopg
 
-from simian_army.core.attempts import Attempt
-from simian_army.core.events import AuditEvent, Phase
-from simian_army.core.model import Decision, Fault, Halt, Target
-from simian_army.core.protocols import Scene
+from simian_army.core.events.attempts import Attempt
+from simian_army.core.events.event import AuditEvent, Phase
+from simian_army.core.model.entities import Decision, Fault, Halt, Target
+from simian_army.core.plugins.protocols import Scene
 from simian_army.ledger.ledger import SqlLedger
 from simian_army.ledger.rows import canonical_json
 from simian_army.safety.budget import BudgetGuard, Limits

@@ -16,7 +16,7 @@ from tempfile import TemporaryDirectory
 from benchmarks.parts.process import megabytes
 from benchmarks.parts.server import server_process
 from simian_army.app.platforms import EMBEDDED_URLS
-from simian_army.core.events import Phase
+from simian_army.core.events.event import Phase
 from simian_army.ledger.ledger import SqlLedger
 from tools.cluster.process import Part
 from tools.cluster.waiting import pause, until

@@ -23,10 +23,10 @@ from benchmarks.parts.platforms import PLACES, Place, Server
 from benchmarks.parts.process import megabytes
 from simian_army.app.context import Context, open_context, read_config
 from simian_army.app.platforms import EMBEDDED_URLS, connect, load_faults
-from simian_army.core.events import HeldFault, Phase
-from simian_army.core.fault_events import fault_json
-from simian_army.core.model import Selector, Target
-from simian_army.core.protocols import FaultKind, Platform
+from simian_army.core.events.event import HeldFault, Phase
+from simian_army.core.events.fault_events import fault_json
+from simian_army.core.model.entities import Selector, Target
+from simian_army.core.plugins.protocols import FaultKind, Platform
 from tools.cluster.process import Part
 from tools.cluster.waiting import CLOCK, pause, until
 from tools.figures import Figure, report_figures

@@ -34,7 +34,7 @@ from benchmarks.parts.platforms import toxiproxy_server
 from simian_army.app.build import App, build_app
 from simian_army.app.context import open_context, read_config
 from simian_army.app.watchdog_process import run_watchdog
-from simian_army.core.values import replace
+from simian_army.core.util.values import replace
 from simian_army.embedded.aws import REGION, CloudServer
 from tools.aws_admin import AwsAdmin
 from tools.cluster.links import Links

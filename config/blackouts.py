@@ -19,7 +19,7 @@ from simian_army.config.model import (
     model_validator,
 )
 from simian_army.config.timezones import Zone
-from simian_army.core.text import split_url, suggest_or_list
+from simian_army.core.util.text import split_url, suggest_or_list
 from simian_army.scheduler.calendars.holidays import (
     PUBLIC,
     PublicHolidays,

@@ -8,8 +8,8 @@ from typing import Annotated
 from simian_army.config.blackouts import HolidaysSection
 from simian_army.config.key_types import Days, MaxPercent
 from simian_army.config.model import AfterValidator, BeforeValidator, Field, Section
-from simian_army.core.durations import parse_duration
-from simian_army.core.text import whole_number
+from simian_army.core.util.durations import parse_duration
+from simian_army.core.util.text import whole_number
 from simian_army.scheduler.working_days import MAX_DAYS, MON_TO_FRI, Gap, Rate, WorkingDays
 
 

@@ -8,8 +8,8 @@ from datetime import timedelta
 from simian_army.config.key_types import Duration, Names, require_known_fault
 from simian_army.config.model import Field, Section, field_validator
 from simian_army.config.monkeys import Approval
-from simian_army.core.by_hand import ByHandLimits
 from simian_army.core.fault_options import LONGEST_HOLD
+from simian_army.core.plugins.by_hand import ByHandLimits
 
 
 class ByHandSection(Section):

@@ -11,8 +11,8 @@ from typing import TYPE_CHECKING
 
 from msgspec import Struct, field
 
-from simian_army.core.errors import ConfigError, SimianError, UsageError
-from simian_army.core.log import info, warn
+from simian_army.core.util.errors import ConfigError, SimianError, UsageError
+from simian_army.core.util.log import info, warn
 
 if TYPE_CHECKING:
     from simian_army.config.load import LoadedConfig

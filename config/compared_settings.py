@@ -14,8 +14,8 @@ from operator import itemgetter
 from typing import TYPE_CHECKING, Any
 
 from simian_army.agent.compared_settings import ComparedSettings
-from simian_army.core.resilience.settings import ResilienceSettings
-from simian_army.core.values import replace
+from simian_army.core.model.resilience.settings import ResilienceSettings
+from simian_army.core.util.values import replace
 
 if TYPE_CHECKING:
     from simian_army.config.load import LoadedConfig

@@ -15,7 +15,7 @@ from simian_army.config.judge import FEWEST_SAMPLES, JudgeSection
 from simian_army.config.key_types import Duration
 from simian_army.config.model import Field, SecretStr
 from simian_army.config.observe import SHORTEST_TOKEN, Listener
-from simian_army.core.text import span
+from simian_army.core.util.text import span
 
 MOST_SAMPLES = 1000
 """The maximum number of samples in one series of a comparison, which bounds the work for each HTTP request."""

@@ -8,7 +8,7 @@ from ipaddress import ip_address
 from simian_army.config.key_types import Names, require_known_fault
 from simian_army.config.model import Field, Section, field_validator
 from simian_army.config.observe import listen_address
-from simian_army.core.plugins import installed
+from simian_army.core.plugins.discovery import installed
 
 LISTEN = "127.0.0.1:9107"
 

@@ -9,7 +9,7 @@ from typing import Annotated, ClassVar, Literal
 from simian_army.config.key_types import Duration
 from simian_army.config.model import BeforeValidator, Field
 from simian_army.config.probes import SERVER, ProbeSection, to_list
-from simian_army.core.real_work import CountedBy
+from simian_army.core.evidence.real_work import CountedBy
 from simian_army.counters.request_sources import PRESETS, RequestSource, Selectors, parse_label_matcher, parse_selector
 from simian_army.counters.waiting import PROXY_TIMEOUT, SAMPLE_DELAY
 from simian_army.platforms.promql import Query

@@ -9,8 +9,8 @@ from typing import Annotated
 from simian_army.config.mistakes import line_of, read_model
 from simian_army.config.model import AfterValidator, Field, Section, field_validator
 from simian_army.config.yaml_text import read_input
-from simian_army.core.errors import ConfigError, Mistake
-from simian_army.core.printed_commands import simian
+from simian_army.core.util.errors import ConfigError, Mistake
+from simian_army.core.util.printed_commands import simian
 
 LEVELS = 5
 """The maximum number of causes in a "five whys" root cause analysis."""

@@ -28,16 +28,16 @@ from simian_army.config.monkeys import restart_mistakes
 from simian_army.config.probes import keyed, misplaced
 from simian_army.config.steady_state import SteadyStateSection, has_http_probe
 from simian_army.config.yaml_text import InputFile, Lines, read_input, read_keys
-from simian_army.core.durations import parse_duration
-from simian_army.core.errors import ConfigError, Mistake
 from simian_army.core.fault_options import LONGEST_HOLD
-from simian_army.core.manual_pages import manual_page
-from simian_army.core.measure_options import MeasureOptions
-from simian_army.core.params import find_admin_values
-from simian_army.core.plugins import installed
-from simian_army.core.remote_user import is_restricted_session
-from simian_army.core.text import quoted, span, suggest_or_list
-from simian_army.core.values import Value
+from simian_army.core.model.measure_options import MeasureOptions
+from simian_army.core.model.params import find_admin_values
+from simian_army.core.plugins.discovery import installed
+from simian_army.core.util.durations import parse_duration
+from simian_army.core.util.errors import ConfigError, Mistake
+from simian_army.core.util.manual_pages import manual_page
+from simian_army.core.util.remote_user import is_restricted_session
+from simian_army.core.util.text import quoted, span, suggest_or_list
+from simian_army.core.util.values import Value
 from simian_army.results.model import REFUSED
 
 HOW_TO_WRITE = f"for an example, see {manual_page('guides/game-days.md')}"

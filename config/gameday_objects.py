@@ -9,8 +9,8 @@ from typing import Annotated, Any, ClassVar
 from simian_army.config.key_types import Duration, Names, NamespacePatterns, Some
 from simian_army.config.model import Field, Section
 from simian_army.config.steady_state import SteadyStateSection
-from simian_army.core.plugins import installed
-from simian_army.core.text import suggest_or_list
+from simian_army.core.plugins.discovery import installed
+from simian_army.core.util.text import suggest_or_list
 
 KEY = "game_day_objects"
 

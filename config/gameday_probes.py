@@ -9,8 +9,8 @@ from typing import Any, ClassVar
 from simian_army.config.key_types import Duration
 from simian_army.config.model import Field, Found, LocatedError
 from simian_army.config.steady_state import SteadyStateSection
-from simian_army.core.remote_user import is_restricted_session
-from simian_army.core.text import quoted, suggest_or_list
+from simian_army.core.util.remote_user import is_restricted_session
+from simian_army.core.util.text import quoted, suggest_or_list
 
 KEY = "steady_state"
 FOR_ADMINISTRATORS = "operators may not use this key, so only an administrator can run this game day"

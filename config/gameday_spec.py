@@ -19,8 +19,8 @@ from simian_army.config.reading import read_section
 from simian_army.config.schedule import Schedule
 from simian_army.config.schema import Settings
 from simian_army.core.fault_options import LONGEST_HOLD
-from simian_army.core.patterns import matches_patterns
-from simian_army.core.text import quoted, span, suggest_or_list
+from simian_army.core.util.patterns import matches_patterns
+from simian_army.core.util.text import quoted, span, suggest_or_list
 from simian_army.results.model import REFUSED
 
 MOST_STEPS = 20

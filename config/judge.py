@@ -9,8 +9,8 @@ from typing import Annotated, ClassVar
 from simian_army.config.key_types import Duration, Names, Regions
 from simian_army.config.model import BeforeValidator, Field, Section
 from simian_army.config.probes import SERVER, ProbeSection, to_list
-from simian_army.core.text import suggest_or_list
-from simian_army.core.values import replace
+from simian_army.core.util.text import suggest_or_list
+from simian_army.core.util.values import replace
 from simian_army.judge.metrics.allowance import Allowance, parse_times
 from simian_army.judge.metrics.counters import raw_counter
 from simian_army.judge.metrics.members import MEMBERS, parse_members

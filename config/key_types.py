@@ -8,9 +8,9 @@ from typing import Annotated, Any
 
 from simian_army.config.model import AfterValidator, BeforeValidator, Field, LocatedError
 from simian_army.config.name_patterns import NameKind, pattern_mistakes
-from simian_army.core.durations import parse_duration
-from simian_army.core.plugins import installed
-from simian_army.core.text import check_length, quoted, suggest_or_list, typed
+from simian_army.core.plugins.discovery import installed
+from simian_army.core.util.durations import parse_duration
+from simian_army.core.util.text import check_length, quoted, suggest_or_list, typed
 from simian_army.scheduler.windows import DailyWindow, DateRange, parse_weekdays
 
 

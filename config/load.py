@@ -18,10 +18,10 @@ from simian_army.config.monkey_section import MonkeySection
 from simian_army.config.reading import allow_any_plugin, read_section
 from simian_army.config.schema import SHORTEST_KEY, Settings
 from simian_army.config.yaml_text import LARGEST, InputFile, Lines, read_keys
-from simian_army.core.errors import ConfigError, Mistake
-from simian_army.core.manual_pages import manual_page
-from simian_army.core.text import decode
-from simian_army.core.values import Value, replace
+from simian_army.core.util.errors import ConfigError, Mistake
+from simian_army.core.util.manual_pages import manual_page
+from simian_army.core.util.text import decode
+from simian_army.core.util.values import Value, replace
 
 _REFERENCE = re.compile(r"\$\{(env|file):([^}]*)\}")
 """A reference to a secret in an environment variable or a file."""

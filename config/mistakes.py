@@ -10,7 +10,7 @@ from typing import Any
 from simian_army.config.model import LocatedError, Section
 from simian_army.config.reading import read_section
 from simian_army.config.yaml_text import InputFile, Lines, read_keys
-from simian_army.core.errors import ConfigError, Mistake
+from simian_army.core.util.errors import ConfigError, Mistake
 
 
 def read_model[S: Section](

@@ -14,8 +14,8 @@ from typing import Any, Literal, Self, cast, get_type_hints
 
 from msgspec import to_builtins
 
-from simian_army.core.errors import Mistake
-from simian_army.core.values import Value, replace
+from simian_army.core.util.errors import Mistake
+from simian_army.core.util.values import Value, replace
 
 type Found = tuple[str, str, str | None]
 """A validation error, as ``(key path, message, suggestion)``.

@@ -34,8 +34,8 @@ from simian_army.config.monkeys import (
 from simian_army.config.schedule import Schedule
 from simian_army.config.steady_state import SteadyStateSection, has_http_probe
 from simian_army.core.fault_options import LONGEST_HOLD
-from simian_army.core.measure_options import MeasureOptions
-from simian_army.core.plugins import pick, runs_tests
+from simian_army.core.model.measure_options import MeasureOptions
+from simian_army.core.plugins.discovery import pick, runs_tests
 
 
 class MonkeySection(Section):

@@ -19,16 +19,16 @@ from simian_army.config.key_types import (
 )
 from simian_army.config.model import AfterValidator, BeforeValidator, Field, Section, model_validator
 from simian_army.config.name_patterns import NameKind, is_regex, regex_mistake
-from simian_army.core.amounts import Amount
-from simian_army.core.approvals import LONGEST_WAIT
-from simian_army.core.errors import PlatformError
-from simian_army.core.kubernetes.label_selectors import compile_query
-from simian_army.core.model import Needs
-from simian_army.core.params import ParamProblem
-from simian_army.core.plugins import installed
-from simian_army.core.proxy_faults import PROXY_POD_FAULTS
-from simian_army.core.targets import SHORT_KINDS
-from simian_army.core.text import suggest
+from simian_army.core.events.approvals import LONGEST_WAIT
+from simian_army.core.model.entities import Needs
+from simian_army.core.model.kubernetes.label_selectors import compile_query
+from simian_army.core.model.params import ParamProblem
+from simian_army.core.model.proxy_faults import PROXY_POD_FAULTS
+from simian_army.core.model.targets import SHORT_KINDS
+from simian_army.core.plugins.discovery import installed
+from simian_army.core.util.amounts import Amount
+from simian_army.core.util.errors import PlatformError
+from simian_army.core.util.text import suggest
 from simian_army.platforms.aws import tag_queries
 from simian_army.scheduler.working_days import MAX_DAYS, WholeDays
 

@@ -9,7 +9,7 @@ import re
 from collections.abc import Iterator, Sequence
 from typing import Literal
 
-from simian_army.core.text import quoted, typed
+from simian_army.core.util.text import quoted, typed
 
 NameKind = Literal["namespace", "node", "object"]
 

@@ -17,9 +17,9 @@ from simian_army.config.model import (
     field_validator,
     model_validator,
 )
-from simian_army.core.events import Phase
-from simian_army.core.protocols import FIXED
-from simian_army.core.text import quoted, whole_number
+from simian_army.core.events.event import Phase
+from simian_army.core.plugins.protocols import FIXED
+from simian_army.core.util.text import quoted, whole_number
 
 SHORTEST_TOKEN = 16
 """The minimum length of a bearer token, so that it is hard to guess."""

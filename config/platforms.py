@@ -20,11 +20,11 @@ from simian_army.config.model import (
     field_validator,
     model_validator,
 )
-from simian_army.core.kubernetes.label_selectors import KEY, VALUE
-from simian_army.core.outbound import parse_port
-from simian_army.core.packets import NETNS_PATH, parse_network
-from simian_army.core.ports.kubernetes import HOG_IMAGE, TOXIPROXY
-from simian_army.core.text import normalize_server_url, quoted, split_url, suggest_or_list
+from simian_army.core.evidence.packets import NETNS_PATH, parse_network
+from simian_army.core.model.kubernetes.label_selectors import KEY, VALUE
+from simian_army.core.model.outbound_ports import parse_port
+from simian_army.core.plugins.ports.kubernetes import HOG_IMAGE, TOXIPROXY
+from simian_army.core.util.text import normalize_server_url, quoted, split_url, suggest_or_list
 
 _ACCOUNT = re.compile(r"\d{12}")
 AWS_REGION = re.compile(r"[a-z]{2,6}(-[a-z]+)+-\d+")

@@ -11,16 +11,16 @@ from simian_army.config.monkey_section import MonkeySection
 from simian_army.config.observe import NoticeSection
 from simian_army.config.safety import GuardPlugin
 from simian_army.config.schema import Settings
-from simian_army.core.errors import ParameterError
 from simian_army.core.fault_options import FaultOptions
-from simian_army.core.model import Fault, Target
-from simian_army.core.optional_methods import HasDefaultFaults, default_fault_of
-from simian_army.core.plugins import Plugin, installed, pick
-from simian_army.core.protocols import Monkey, missing_members
-from simian_army.core.proxy_faults import RESTART_FAULT
-from simian_army.core.resilience.masking import CREDENTIAL_EXPOSED, carries_credential
-from simian_army.core.resilience.names import SECRET_HEADERS, TEST_POD
-from simian_army.core.text import similar_faults, suggest, suggest_or_list
+from simian_army.core.model.entities import Fault, Target
+from simian_army.core.model.proxy_faults import RESTART_FAULT
+from simian_army.core.model.resilience.masking import CREDENTIAL_EXPOSED, carries_credential
+from simian_army.core.model.resilience.names import SECRET_HEADERS, TEST_POD
+from simian_army.core.plugins.discovery import Plugin, installed, pick
+from simian_army.core.plugins.optional_methods import HasDefaultFaults, default_fault_of
+from simian_army.core.plugins.protocols import Monkey, missing_members
+from simian_army.core.util.errors import ParameterError
+from simian_army.core.util.text import similar_faults, suggest, suggest_or_list
 
 type Problem = tuple[str, str, str]
 """A problem with a plug-in's parameters, as (key under ``with``, message, suggestion)."""

@@ -7,8 +7,8 @@ from datetime import timedelta
 from urllib.parse import urlsplit
 
 from simian_army.config.steady_state import SteadyStateSection
-from simian_army.core.amounts import Amount
-from simian_army.core.probe_limits import ProbeLimits
+from simian_army.core.evidence.probe_limits import ProbeLimits
+from simian_army.core.util.amounts import Amount
 
 CHECKSUM_DIGITS = 4
 """The length of a checksum. It reveals a change, but too many texts share it for any to be recovered."""

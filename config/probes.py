@@ -18,7 +18,7 @@ from simian_army.config.model import (
     Section,
     model_validator,
 )
-from simian_army.core.text import decimal_text, suggest_or_list
+from simian_army.core.util.text import decimal_text, suggest_or_list
 from simian_army.platforms.promql import Query, matcher, parse
 
 SERVER = frozenset({"bearer", "ca", "headers"})

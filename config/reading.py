@@ -28,7 +28,7 @@ from simian_army.config.model import (
     fields_of,
     keys_of,
 )
-from simian_army.core.text import closest, counted, span, suggest, suggest_or_list
+from simian_army.core.util.text import closest, counted, span, suggest, suggest_or_list
 
 # The accepted spellings of ``true`` and ``false``. Words are case-insensitive.
 TRUE = (1, "1", "on", "t", "true", "y", "yes")

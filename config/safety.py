@@ -21,12 +21,12 @@ from simian_army.config.model import (
     model_validator,
 )
 from simian_army.config.probes import ProbeSection
-from simian_army.core.amounts import Amount
-from simian_army.core.by_hand import ByHandLimits
-from simian_army.core.kubernetes.label_selectors import KEY, compile_query
-from simian_army.core.kubernetes.workload_facts import HISTORY
-from simian_army.core.plugins import CONFORMITY, pick
-from simian_army.core.text import suggest_or_list
+from simian_army.core.model.kubernetes.label_selectors import KEY, compile_query
+from simian_army.core.model.kubernetes.workload_facts import HISTORY
+from simian_army.core.plugins.by_hand import ByHandLimits
+from simian_army.core.plugins.discovery import CONFORMITY, pick
+from simian_army.core.util.amounts import Amount
+from simian_army.core.util.text import suggest_or_list
 
 # The prefixes of Simian Army's own label keys, and of the keys that Kubernetes sets.
 OURS = "simian-army/"

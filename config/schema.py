@@ -31,8 +31,8 @@ from simian_army.config.resilience.personal import PersonalSection
 from simian_army.config.resilience.section import ResilienceSection
 from simian_army.config.safety import Safety
 from simian_army.config.timezones import Zone
-from simian_army.core.by_hand import BY_HAND
-from simian_army.core.events import Phase
+from simian_army.core.events.event import Phase
+from simian_army.core.plugins.by_hand import BY_HAND
 
 SHORTEST_KEY = 16
 """The minimum length of the fleet key. A shorter key would be easier to guess, and it signs the marks and ledger."""

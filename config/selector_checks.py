@@ -6,12 +6,12 @@ from collections.abc import Iterator, Mapping
 from itertools import chain
 from typing import TYPE_CHECKING
 
-from simian_army.core.errors import ConfigError
 from simian_army.core.fault_options import FaultKinds
-from simian_army.core.optional_methods import needs_of, optional_kinds_of
-from simian_army.core.patterns import Scopes
-from simian_army.core.protocols import ConfiguredMonkey, Monkey
-from simian_army.core.text import suggest_or_list
+from simian_army.core.plugins.optional_methods import needs_of, optional_kinds_of
+from simian_army.core.plugins.protocols import ConfiguredMonkey, Monkey
+from simian_army.core.util.errors import ConfigError
+from simian_army.core.util.patterns import Scopes
+from simian_army.core.util.text import suggest_or_list
 from simian_army.platforms.kubernetes.kinds import PLATFORM
 
 if TYPE_CHECKING:

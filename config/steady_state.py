@@ -9,7 +9,7 @@ from typing import Annotated, ClassVar
 from simian_army.config.key_types import Duration
 from simian_army.config.model import BeforeValidator, Field
 from simian_army.config.probes import KEYS, ProbeSection
-from simian_army.core.amounts import Amount
+from simian_army.core.util.amounts import Amount
 from simian_army.measuring.request_stream import RATE
 
 ALL = Amount(100, percent=True)

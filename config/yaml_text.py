@@ -11,9 +11,9 @@ from typing import Any, NamedTuple
 import yaml
 from yaml.reader import ReaderError
 
-from simian_army.core.errors import ConfigError, Mistake
-from simian_army.core.remote_user import RemoteUser, remote_user
-from simian_army.core.text import decode
+from simian_army.core.util.errors import ConfigError, Mistake
+from simian_army.core.util.remote_user import RemoteUser, remote_user
+from simian_army.core.util.text import decode
 
 LARGEST = 1 << 20
 """The maximum file size in bytes."""

@@ -7,7 +7,7 @@ from random import Random
 from typing import ClassVar
 
 from simian_army import Fault, Json, Needs, Pace, Target
-from simian_army.core.values import replace
+from simian_army.core.util.values import replace
 from simian_army.monkeys.kube_monkey_labels import KUBE_MONKEY, pace_from_labels
 from simian_army.monkeys.random_draw import (
     DEFAULT_MODE,

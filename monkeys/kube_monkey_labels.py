@@ -10,7 +10,7 @@ from collections.abc import Iterator, Sequence
 from functools import lru_cache
 
 from simian_army import Pace, Target
-from simian_army.core.values import Value
+from simian_army.core.util.values import Value
 from simian_army.monkeys.random_draw import Mode
 
 KUBE_MONKEY = "kube-monkey"

@@ -8,8 +8,8 @@ from operator import attrgetter
 from random import Random
 
 from simian_army import Json, Target
-from simian_army.core.grouping import group_by
-from simian_army.core.targets import SortedTargets
+from simian_army.core.model.targets import SortedTargets
+from simian_army.core.util.grouping import group_by
 
 type Mode = Mapping[str, int] | str
 """The number of targets to select, as written in the configuration: ``{"fixed": 2}`` or ``"all"``."""

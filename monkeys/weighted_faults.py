@@ -9,8 +9,8 @@ from random import Random
 from msgspec import field
 
 from simian_army import Fault, Json, Target
-from simian_army.core.text import is_quoted_number
-from simian_army.core.values import Value
+from simian_army.core.util.text import is_quoted_number
+from simian_army.core.util.values import Value
 
 NO_PARAMS: Json = {}
 

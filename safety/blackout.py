@@ -9,16 +9,16 @@ from zoneinfo import ZoneInfo
 
 from msgspec import field
 
-from simian_army.core.by_hand import BY_HAND
-from simian_army.core.callers import HIDDEN_CALLER
-from simian_army.core.errors import CalendarError
-from simian_army.core.model import Decision, Fix, Target
-from simian_army.core.protocols import Scene
-from simian_army.core.targets import CALENDAR
-from simian_army.core.text import maybe_quoted, suggest
-from simian_army.core.times import TimeForm, format_time
-from simian_army.core.values import Value, replace
-from simian_army.core.waivers import HOURS
+from simian_army.core.model.callers import HIDDEN_CALLER
+from simian_army.core.model.entities import Decision, Fix, Target
+from simian_army.core.model.targets import CALENDAR
+from simian_army.core.model.waivers import HOURS
+from simian_army.core.plugins.by_hand import BY_HAND
+from simian_army.core.plugins.protocols import Scene
+from simian_army.core.util.errors import CalendarError
+from simian_army.core.util.text import maybe_quoted, suggest
+from simian_army.core.util.times import TimeForm, format_time
+from simian_army.core.util.values import Value, replace
 from simian_army.safety.blast_radius import harmed_targets
 from simian_army.scheduler.calendars.blackout_windows import (
     LOOK_AHEAD,

@@ -7,12 +7,12 @@ from typing import ClassVar
 
 from msgspec import field
 
-from simian_army.core.model import Decision, Fix, Target
-from simian_army.core.printed_commands import simian
-from simian_army.core.protocols import Scene
-from simian_army.core.targets import is_harmed
-from simian_army.core.text import counted
-from simian_army.core.values import Value, replace
+from simian_army.core.model.entities import Decision, Fix, Target
+from simian_army.core.model.targets import is_harmed
+from simian_army.core.plugins.protocols import Scene
+from simian_army.core.util.printed_commands import simian
+from simian_army.core.util.text import counted
+from simian_army.core.util.values import Value, replace
 from simian_army.safety.opt_in import FleetFaults, ForeignLabel, consent_to
 from simian_army.safety.protected import protection
 

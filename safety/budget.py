@@ -9,18 +9,18 @@ from typing import ClassVar, NamedTuple
 
 from msgspec import field
 
-from simian_army.core.attempts import Attempt, Pause, SpentRate
-from simian_army.core.events import Phase
-from simian_army.core.fixes import AT_LEAST_ONE, join_fixes, more_members
-from simian_army.core.model import Decision, Fix, Health, Target
-from simian_army.core.printed_commands import simian
-from simian_army.core.protocols import Scene
-from simian_army.core.reasons import Code
-from simian_army.core.targets import FAIL_OVER, is_whole_group, places_of
-from simian_army.core.text import counted, join_first, plural, span
-from simian_army.core.times import TimeForm, format_time
-from simian_army.core.values import Value, replace
-from simian_army.core.waivers import COOLDOWN
+from simian_army.core.events.attempts import Attempt, Pause, SpentRate
+from simian_army.core.events.event import Phase
+from simian_army.core.model.entities import Decision, Fix, Health, Target
+from simian_army.core.model.fixes import AT_LEAST_ONE, join_fixes, more_members
+from simian_army.core.model.reasons import Code
+from simian_army.core.model.targets import FAIL_OVER, is_whole_group, places_of
+from simian_army.core.model.waivers import COOLDOWN
+from simian_army.core.plugins.protocols import Scene
+from simian_army.core.util.printed_commands import simian
+from simian_army.core.util.text import counted, join_first, plural, span
+from simian_army.core.util.times import TimeForm, format_time
+from simian_army.core.util.values import Value, replace
 from simian_army.safety.quorum import MISSING, OTHERS_OPEN, SMALLER, Refusal, goes, shifted_by_us
 from simian_army.scheduler.working_days import Gap, Rate, WholeDays, WorkingWeek
 

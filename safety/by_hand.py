@@ -4,12 +4,12 @@ from __future__ import annotations
 
 from typing import ClassVar
 
-from simian_army.core.by_hand import ByHandLimits
-from simian_army.core.fixes import join_fixes
-from simian_army.core.model import Decision, Fix
-from simian_army.core.protocols import Scene
-from simian_army.core.text import span
-from simian_army.core.values import Value
+from simian_army.core.model.entities import Decision, Fix
+from simian_army.core.model.fixes import join_fixes
+from simian_army.core.plugins.by_hand import ByHandLimits
+from simian_army.core.plugins.protocols import Scene
+from simian_army.core.util.text import span
+from simian_army.core.util.values import Value
 
 KEY = "safety.by_hand"
 

@@ -6,13 +6,13 @@ from collections.abc import Sequence
 from datetime import datetime
 from typing import ClassVar
 
-from simian_army.core.callers import Caller, name_callers
-from simian_army.core.model import Decision, Fix, Target
-from simian_army.core.printed_commands import simian
-from simian_army.core.protocols import Scene
-from simian_army.core.text import counted
-from simian_army.core.times import TimeForm, format_time
-from simian_army.core.values import Value, replace
+from simian_army.core.model.callers import Caller, name_callers
+from simian_army.core.model.entities import Decision, Fix, Target
+from simian_army.core.plugins.protocols import Scene
+from simian_army.core.util.printed_commands import simian
+from simian_army.core.util.text import counted
+from simian_army.core.util.times import TimeForm, format_time
+from simian_army.core.util.values import Value, replace
 from simian_army.safety.opt_in import find_opt_out
 from simian_army.safety.spare_on import SpareOnGuard
 

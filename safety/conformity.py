@@ -6,12 +6,12 @@ from collections import defaultdict
 from collections.abc import Callable, Iterator, Mapping, Sequence
 from typing import ClassVar
 
-from simian_army.core.errors import PlatformError
-from simian_army.core.model import Decision, Finding, Fix, Selector, Target
-from simian_army.core.protocols import Scene
-from simian_army.core.targets import KINDS_OF_GROUPS
-from simian_army.core.text import join_first
-from simian_army.core.values import Value
+from simian_army.core.model.entities import Decision, Finding, Fix, Selector, Target
+from simian_army.core.model.targets import KINDS_OF_GROUPS
+from simian_army.core.plugins.protocols import Scene
+from simian_army.core.util.errors import PlatformError
+from simian_army.core.util.text import join_first
+from simian_army.core.util.values import Value
 from simian_army.safety.blast_radius import harmed_targets
 
 LISTED = 5

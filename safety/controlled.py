@@ -4,9 +4,9 @@ from __future__ import annotations
 
 from typing import ClassVar
 
-from simian_army.core.model import Decision, Fix
-from simian_army.core.protocols import Scene
-from simian_army.core.values import Value
+from simian_army.core.model.entities import Decision, Fix
+from simian_army.core.plugins.protocols import Scene
+from simian_army.core.util.values import Value
 
 FIX = Fix("other", "use a controller, such as a Deployment, so that the pod is replaced automatically")
 NOT_A_POD = Decision("controlled", allowed=True, reason="not applicable: the target is not a pod")

@@ -8,12 +8,12 @@ from typing import ClassVar
 from msgspec import field
 
 from simian_army.core.fault_options import FaultOptions
-from simian_army.core.kubernetes.data_loss import ERASED_VOLUMES, would_erase_data
-from simian_army.core.model import Decision, Fix, Level, Target
-from simian_army.core.printed_commands import kubectl
-from simian_army.core.protocols import Scene
-from simian_army.core.text import join_first
-from simian_army.core.values import Value, replace
+from simian_army.core.model.entities import Decision, Fix, Level, Target
+from simian_army.core.model.kubernetes.data_loss import ERASED_VOLUMES, would_erase_data
+from simian_army.core.plugins.protocols import Scene
+from simian_army.core.util.printed_commands import kubectl
+from simian_army.core.util.text import join_first
+from simian_army.core.util.values import Value, replace
 from simian_army.safety.blast_radius import LISTED, BlastRadiusGuard
 from simian_army.safety.opt_in import ScheduledFault, deciding_use, keep_scheduled_faults
 

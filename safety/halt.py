@@ -5,12 +5,12 @@ from __future__ import annotations
 from collections.abc import Iterable
 from typing import ClassVar
 
-from simian_army.core.callers import HIDDEN_CALLER
-from simian_army.core.model import Decision, Fix, Halt, Target
-from simian_army.core.protocols import Scene
-from simian_army.core.reasons import Code
-from simian_army.core.times import TimeForm, format_time
-from simian_army.core.values import Value
+from simian_army.core.model.callers import HIDDEN_CALLER
+from simian_army.core.model.entities import Decision, Fix, Halt, Target
+from simian_army.core.model.reasons import Code
+from simian_army.core.plugins.protocols import Scene
+from simian_army.core.util.times import TimeForm, format_time
+from simian_army.core.util.values import Value
 from simian_army.safety.blast_radius import harmed_targets
 
 NOT_HALTED = Decision("halt", allowed=True, reason="no halt is in effect")

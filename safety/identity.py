@@ -8,10 +8,10 @@ from typing import ClassVar
 
 from msgspec import field
 
-from simian_army.core.model import Decision, Fix, Identity, Target
-from simian_army.core.protocols import Scene
-from simian_army.core.text import is_same_server
-from simian_army.core.values import Value
+from simian_army.core.model.entities import Decision, Fix, Identity, Target
+from simian_army.core.plugins.protocols import Scene
+from simian_army.core.util.text import is_same_server
+from simian_army.core.util.values import Value
 
 KEYS = {"kubernetes": "cluster_uid", "aws": "accounts", "toxiproxy": "endpoints"}
 """For each platform, the key under ``platforms.<name>`` that identifies where faults may be injected."""

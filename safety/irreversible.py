@@ -7,9 +7,9 @@ from typing import ClassVar
 
 from msgspec import field
 
-from simian_army.core.model import Decision, Fault, Fix
-from simian_army.core.protocols import Scene
-from simian_army.core.values import Value, replace
+from simian_army.core.model.entities import Decision, Fault, Fix
+from simian_army.core.plugins.protocols import Scene
+from simian_army.core.util.values import Value, replace
 
 KEY = "safety.allow_irreversible"
 

@@ -6,10 +6,10 @@ from datetime import datetime, timedelta
 from functools import lru_cache
 from typing import ClassVar
 
-from simian_army.core.model import Decision, Fix, Target
-from simian_army.core.protocols import Scene
-from simian_army.core.text import age, span
-from simian_army.core.values import Value
+from simian_army.core.model.entities import Decision, Fix, Target
+from simian_army.core.plugins.protocols import Scene
+from simian_army.core.util.text import age, span
+from simian_army.core.util.values import Value
 
 ZERO = timedelta(0)
 AGELESS = frozenset({"proxy"})

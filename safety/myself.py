@@ -10,12 +10,12 @@ from typing import ClassVar
 
 from msgspec import Struct
 
-from simian_army.core.clock import Clock
-from simian_army.core.errors import PlatformError
-from simian_army.core.model import Decision, Fix, Target
-from simian_army.core.protocols import Scene
-from simian_army.core.targets import HOSTS, is_harmed
-from simian_army.core.values import Value
+from simian_army.core.model.entities import Decision, Fix, Target
+from simian_army.core.model.targets import HOSTS, is_harmed
+from simian_army.core.plugins.protocols import Scene
+from simian_army.core.util.clock import Clock
+from simian_army.core.util.errors import PlatformError
+from simian_army.core.util.values import Value
 from simian_army.platforms.probe_server import ProbeServer
 
 APP = "app.kubernetes.io/name"

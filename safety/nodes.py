@@ -6,12 +6,12 @@ from collections.abc import Sequence
 from datetime import datetime, timedelta
 from typing import ClassVar
 
-from simian_army.core.kubernetes.capacity import CONTROL_PLANE_TAINTS, is_schedulable, ready_status
-from simian_army.core.marks import LABEL
-from simian_army.core.model import Decision, Fix, Target
-from simian_army.core.protocols import Scene
-from simian_army.core.text import counted, join_first
-from simian_army.core.values import Value
+from simian_army.core.model.entities import Decision, Fix, Target
+from simian_army.core.model.kubernetes.capacity import CONTROL_PLANE_TAINTS, is_schedulable, ready_status
+from simian_army.core.model.marks import LABEL
+from simian_army.core.plugins.protocols import Scene
+from simian_army.core.util.text import counted, join_first
+from simian_army.core.util.values import Value
 
 SETTING = "safety.max_nodes_down_percent"
 

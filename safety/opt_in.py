@@ -33,17 +33,17 @@ from typing import ClassVar
 
 from msgspec import field
 
-from simian_army.core.by_hand import BY_STEP
-from simian_army.core.kubernetes.data_loss import would_erase_data
-from simian_army.core.kubernetes.do_not_disrupt import find_do_not_disrupt
-from simian_army.core.model import Decision, Fix, Level, Target
-from simian_army.core.patterns import matches_patterns
-from simian_army.core.protocols import Scene
-from simian_army.core.resilience.names import RESILIENCE
-from simian_army.core.spare import SPARE_ON
-from simian_army.core.targets import CALENDAR, HALT, LABELS_LATER, OPT_OUT, annotation_key
-from simian_army.core.text import maybe_quoted
-from simian_army.core.values import Value, replace
+from simian_army.core.model.entities import Decision, Fix, Level, Target
+from simian_army.core.model.kubernetes.data_loss import would_erase_data
+from simian_army.core.model.kubernetes.do_not_disrupt import find_do_not_disrupt
+from simian_army.core.model.resilience.names import RESILIENCE
+from simian_army.core.model.spared_days import SPARE_ON
+from simian_army.core.model.targets import CALENDAR, HALT, LABELS_LATER, OPT_OUT, annotation_key
+from simian_army.core.plugins.by_hand import BY_STEP
+from simian_army.core.plugins.protocols import Scene
+from simian_army.core.util.patterns import matches_patterns
+from simian_army.core.util.text import maybe_quoted
+from simian_army.core.util.values import Value, replace
 
 GUARD = "opt-in"
 _OURS = re.compile(r"(?:annotation:)?simian[-_. ]?army(?:\.(?:io|com|org|dev))?[-_./: ]+(.+)", re.IGNORECASE)

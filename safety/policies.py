@@ -6,12 +6,12 @@ import re
 from collections.abc import Iterator, Sequence
 from typing import TYPE_CHECKING, ClassVar
 
-from simian_army.core.errors import PlatformError
-from simian_army.core.model import Decision, Fix, Target
-from simian_army.core.ports.kubernetes import PolicyViolation
-from simian_army.core.protocols import Scene
-from simian_army.core.text import join_first, maybe_quoted, quoted
-from simian_army.core.values import Value
+from simian_army.core.model.entities import Decision, Fix, Target
+from simian_army.core.plugins.ports.kubernetes import PolicyViolation
+from simian_army.core.plugins.protocols import Scene
+from simian_army.core.util.errors import PlatformError
+from simian_army.core.util.text import join_first, maybe_quoted, quoted
+from simian_army.core.util.values import Value
 from simian_army.safety.blast_radius import harmed_targets
 
 if TYPE_CHECKING:

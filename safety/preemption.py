@@ -5,10 +5,10 @@ from __future__ import annotations
 from collections.abc import Iterator, Sequence
 from typing import ClassVar
 
-from simian_army.core.kubernetes.capacity import DEMAND, HIDDEN_POD, PREEMPTS, Replacements, without_pods
-from simian_army.core.model import Decision, Fix, Target
-from simian_army.core.protocols import Scene
-from simian_army.core.values import Value
+from simian_army.core.model.entities import Decision, Fix, Target
+from simian_army.core.model.kubernetes.capacity import DEMAND, HIDDEN_POD, PREEMPTS, Replacements, without_pods
+from simian_army.core.plugins.protocols import Scene
+from simian_army.core.util.values import Value
 from simian_army.platforms.kubernetes.placement import find_victims
 from simian_army.safety.blast_radius import BlastRadiusGuard
 from simian_army.safety.quorum import goes

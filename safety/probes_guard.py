@@ -6,9 +6,9 @@ from collections.abc import Callable, Mapping, Sequence
 from types import MappingProxyType
 from typing import ClassVar
 
-from simian_army.core.model import Decision, Fault, Fix, Target
-from simian_army.core.protocols import Scene
-from simian_army.core.values import Value, replace
+from simian_army.core.model.entities import Decision, Fault, Fix, Target
+from simian_army.core.plugins.protocols import Scene
+from simian_army.core.util.values import Value, replace
 from simian_army.safety.probes.probe import ConfiguredProbe, Prober, ProbeRequest, ProbeResult
 
 FIX = Fix("wait", "wait until the probe passes again")

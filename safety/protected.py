@@ -6,10 +6,10 @@ from fnmatch import fnmatchcase
 from functools import lru_cache
 from typing import ClassVar
 
-from simian_army.core.model import Decision, Fix, Target
-from simian_army.core.protocols import Scene
-from simian_army.core.targets import annotation_key
-from simian_army.core.values import Value
+from simian_army.core.model.entities import Decision, Fix, Target
+from simian_army.core.model.targets import annotation_key
+from simian_army.core.plugins.protocols import Scene
+from simian_army.core.util.values import Value
 
 REQUIRE_CONFIGURATION = "simian-army/require-configuration"
 """The annotation with which a namespace forbids tests that have no configuration, and so no fleet's guards."""

@@ -9,19 +9,19 @@ from typing import ClassVar, Self
 
 from msgspec import field
 
-from simian_army.core.amounts import Amount
-from simian_army.core.events import Phase
+from simian_army.core.events.event import Phase
 from simian_army.core.fault_options import BLAST_RADIUS, NOBODY, TARGET
-from simian_army.core.fixes import AT_LEAST_ONE, join_fixes, more_members
-from simian_army.core.kubernetes.label_selectors import LabelMatcher, compile_query
-from simian_army.core.kubernetes.workload_facts import MemberCount
-from simian_army.core.model import Decision, Fault, Fix, Floor, Health, Target
-from simian_army.core.printed_commands import simian
-from simian_army.core.protocols import Scene
-from simian_army.core.reasons import Code
-from simian_army.core.targets import STAYS_UP, is_harmed, is_job, is_whole_group
-from simian_army.core.text import counted, join_first
-from simian_army.core.values import Value, replace
+from simian_army.core.model.entities import Decision, Fault, Fix, Floor, Health, Target
+from simian_army.core.model.fixes import AT_LEAST_ONE, join_fixes, more_members
+from simian_army.core.model.kubernetes.label_selectors import LabelMatcher, compile_query
+from simian_army.core.model.kubernetes.workload_facts import MemberCount
+from simian_army.core.model.reasons import Code
+from simian_army.core.model.targets import STAYS_UP, is_harmed, is_job, is_whole_group
+from simian_army.core.plugins.protocols import Scene
+from simian_army.core.util.amounts import Amount
+from simian_army.core.util.printed_commands import simian
+from simian_army.core.util.text import counted, join_first
+from simian_army.core.util.values import Value, replace
 
 INDEX = "apps.kubernetes.io/pod-index"
 """The label that holds a StatefulSet pod's ordinal."""

@@ -5,14 +5,14 @@ from __future__ import annotations
 from collections.abc import Sequence
 from typing import ClassVar
 
-from simian_army.core.attempts import Attempt, StoppedGroup
-from simian_army.core.model import Decision, Fix
-from simian_army.core.printed_commands import simian
-from simian_army.core.protocols import Scene
-from simian_army.core.reasons import Code
-from simian_army.core.text import join_first
-from simian_army.core.times import format_time
-from simian_army.core.values import Value, replace
+from simian_army.core.events.attempts import Attempt, StoppedGroup
+from simian_army.core.model.entities import Decision, Fix
+from simian_army.core.model.reasons import Code
+from simian_army.core.plugins.protocols import Scene
+from simian_army.core.util.printed_commands import simian
+from simian_army.core.util.text import join_first
+from simian_army.core.util.times import format_time
+from simian_army.core.util.values import Value, replace
 from simian_army.results.phrases import workload_names
 from simian_army.safety.blast_radius import harmed_targets
 

@@ -5,10 +5,10 @@ from __future__ import annotations
 from collections.abc import Callable
 from typing import ClassVar
 
-from simian_army.core.model import Decision, Fix, Target
-from simian_army.core.protocols import Scene
-from simian_army.core.resilience.overlaps import ActiveFault, Footprint, describe_overlap, is_attended
-from simian_army.core.values import Value
+from simian_army.core.model.entities import Decision, Fix, Target
+from simian_army.core.model.resilience.overlaps import ActiveFault, Footprint, describe_overlap, is_attended
+from simian_army.core.plugins.protocols import Scene
+from simian_army.core.util.values import Value
 
 
 class OverlapGuard(Value):

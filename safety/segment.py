@@ -10,12 +10,12 @@ from typing import ClassVar
 
 from msgspec import field
 
-from simian_army.core.model import Decision, Fix, Target
-from simian_army.core.patterns import matches_patterns
-from simian_army.core.protocols import Scene
-from simian_army.core.targets import places_of
-from simian_army.core.text import maybe_quoted
-from simian_army.core.values import Value
+from simian_army.core.model.entities import Decision, Fix, Target
+from simian_army.core.model.targets import places_of
+from simian_army.core.plugins.protocols import Scene
+from simian_army.core.util.patterns import matches_patterns
+from simian_army.core.util.text import maybe_quoted
+from simian_army.core.util.values import Value
 
 NAME = "segment"
 ZONE = "zone"

@@ -9,13 +9,13 @@ from typing import ClassVar
 
 from msgspec import field
 
-from simian_army.core.kubernetes.label_selectors import LabelMatcher, compile_query, query_keys
-from simian_army.core.model import Decision, Fix, Target
-from simian_army.core.patterns import matches_patterns
-from simian_army.core.protocols import Scene
-from simian_army.core.targets import annotation_key
-from simian_army.core.text import age, quoted, span
-from simian_army.core.values import Value
+from simian_army.core.model.entities import Decision, Fix, Target
+from simian_army.core.model.kubernetes.label_selectors import LabelMatcher, compile_query, query_keys
+from simian_army.core.model.targets import annotation_key
+from simian_army.core.plugins.protocols import Scene
+from simian_army.core.util.patterns import matches_patterns
+from simian_army.core.util.text import age, quoted, span
+from simian_army.core.util.values import Value
 
 NAME = "select"
 ZERO = timedelta(0)

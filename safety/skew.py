@@ -5,9 +5,9 @@ from __future__ import annotations
 from datetime import datetime, timedelta
 from typing import ClassVar
 
-from simian_army.core.model import ClockReading, Decision, Fix
-from simian_army.core.protocols import Scene
-from simian_army.core.values import Value
+from simian_army.core.model.entities import ClockReading, Decision, Fix
+from simian_army.core.plugins.protocols import Scene
+from simian_army.core.util.values import Value
 
 LIMIT = timedelta(seconds=5)
 """The largest clock skew allowed. Blackout windows and deadlines are wrong by as much as the skew."""

@@ -7,13 +7,13 @@ from datetime import UTC, date, datetime, time, timedelta
 from typing import ClassVar
 from zoneinfo import ZoneInfo
 
-from simian_army.core.model import Decision, Fix, Target
-from simian_army.core.protocols import Scene
-from simian_army.core.spare import SPARE_ON, SparedDays, spared_days
-from simian_army.core.targets import annotation_key, is_harmed
-from simian_army.core.text import maybe_quoted
-from simian_army.core.times import TimeForm, format_time
-from simian_army.core.values import Value
+from simian_army.core.model.entities import Decision, Fix, Target
+from simian_army.core.model.spared_days import SPARE_ON, SparedDays, spared_days
+from simian_army.core.model.targets import annotation_key, is_harmed
+from simian_army.core.plugins.protocols import Scene
+from simian_army.core.util.text import maybe_quoted
+from simian_army.core.util.times import TimeForm, format_time
+from simian_army.core.util.values import Value
 
 KEYS = (annotation_key(SPARE_ON), SPARE_ON)
 """The two keys under which ``simian-army/spare-on`` can appear in ``Target.labels``.

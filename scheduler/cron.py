@@ -5,8 +5,8 @@ from __future__ import annotations
 from datetime import date, time
 from itertools import product
 
-from simian_army.core.text import check_length, quoted, typed, whole_number
-from simian_army.core.values import Value
+from simian_army.core.util.text import check_length, quoted, typed, whole_number
+from simian_army.core.util.values import Value
 from simian_army.scheduler.windows import parse_month, parse_weekday
 
 SHORT_FORMS = {

@@ -12,7 +12,7 @@ from random import Random
 from typing import Protocol
 from zoneinfo import ZoneInfo
 
-from simian_army.core.values import Value
+from simian_army.core.util.values import Value
 from simian_army.scheduler.cron import Cron
 from simian_army.scheduler.local_time import DAY, midnight, to_utc
 from simian_army.scheduler.windows import DailyWindow

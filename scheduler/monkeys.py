@@ -6,13 +6,13 @@ from collections.abc import Iterator, Mapping, Sequence
 from datetime import datetime, timedelta
 from zoneinfo import ZoneInfo
 
-from simian_army.core.by_hand import ByHandLimits
-from simian_army.core.errors import UsageError
 from simian_army.core.fault_options import FaultKinds
-from simian_army.core.printed_commands import simian
-from simian_army.core.protocols import ConfiguredMonkey, Platform
-from simian_army.core.text import suggest
-from simian_army.core.values import Value
+from simian_army.core.plugins.by_hand import ByHandLimits
+from simian_army.core.plugins.protocols import ConfiguredMonkey, Platform
+from simian_army.core.util.errors import UsageError
+from simian_army.core.util.printed_commands import simian
+from simian_army.core.util.text import suggest
+from simian_army.core.util.values import Value
 from simian_army.scheduler.calendars.blackout_windows import BlackoutWindow, free_from_all
 from simian_army.scheduler.fire_times import RolloutSchedule, Schedule, upcoming
 

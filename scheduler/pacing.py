@@ -19,11 +19,11 @@ from zoneinfo import ZoneInfo
 
 from msgspec import field
 
-from simian_army.core.errors import CalendarError
-from simian_army.core.events import Run
-from simian_army.core.model import Pace
-from simian_army.core.text import decimal_text
-from simian_army.core.values import Value
+from simian_army.core.events.event import Run
+from simian_army.core.model.entities import Pace
+from simian_army.core.util.errors import CalendarError
+from simian_army.core.util.text import decimal_text
+from simian_army.core.util.values import Value
 from simian_army.scheduler.fire_times import FIRST_DAY
 from simian_army.scheduler.local_time import DAY
 from simian_army.scheduler.working_days import WorkingWeek

@@ -23,9 +23,9 @@ from apscheduler.job import Job
 from apscheduler.schedulers.background import BackgroundScheduler
 from apscheduler.triggers.base import BaseTrigger
 
-from simian_army.core.clock import Clock
-from simian_army.core.threads import PeriodicTask
-from simian_army.core.values import Value
+from simian_army.core.util.clock import Clock
+from simian_army.core.util.threads import PeriodicTask
+from simian_army.core.util.values import Value
 
 MAX_DELAY = timedelta(seconds=10)
 """How late a scheduled run may start before it is skipped and reported as missed.

@@ -5,8 +5,8 @@ from __future__ import annotations
 import re
 from datetime import date, time, timedelta
 
-from simian_army.core.text import quoted, suggest, typed
-from simian_army.core.values import Value
+from simian_army.core.util.text import quoted, suggest, typed
+from simian_army.core.util.values import Value
 
 WEEKDAYS = ("mon", "tue", "wed", "thu", "fri", "sat", "sun")
 _LONG_WEEKDAYS = ("monday", "tuesday", "wednesday", "thursday", "friday", "saturday", "sunday")

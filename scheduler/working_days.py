@@ -9,9 +9,9 @@ from fractions import Fraction
 from math import ceil
 from zoneinfo import ZoneInfo
 
-from simian_army.core.errors import CalendarError
-from simian_army.core.text import quoted
-from simian_army.core.values import Value
+from simian_army.core.util.errors import CalendarError
+from simian_army.core.util.text import quoted
+from simian_army.core.util.values import Value
 from simian_army.scheduler.local_time import DAY, to_latest
 
 MON_TO_FRI = frozenset(range(5))

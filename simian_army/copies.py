@@ -7,12 +7,12 @@ to its ReplicaSets. The copies are ignored there, because the signature is valid
 
 from __future__ import annotations
 
-from simian_army.core import marks
-from simian_army.core.errors import Conflict, Gone
-from simian_army.core.kubernetes.label_selectors import selector_to_query
-from simian_army.core.model import Evidence, Fault, Json, Mark, Target
-from simian_army.core.ports.kubernetes import KubernetesNearPort
-from simian_army.core.values import replace
+from simian_army.core.model import marks
+from simian_army.core.model.entities import Evidence, Fault, Json, Mark, Target
+from simian_army.core.model.kubernetes.label_selectors import selector_to_query
+from simian_army.core.plugins.ports.kubernetes import KubernetesNearPort
+from simian_army.core.util.errors import Conflict, Gone
+from simian_army.core.util.values import replace
 
 __all__ = ["PERMISSIONS", "remove_replicaset_marks"]
 

@@ -1,11 +1,11 @@
 """The public API of ``simian_army``, for use by plug-ins."""
 
 import simian_army.copies as copies  # noqa: PLR0402 - a `from` would ask the package for its public names again
-from simian_army.core.attempts import Attempt
-from simian_army.core.errors import Conflict, Forbidden, Gone, PlatformError, Refused, SimianError, Unknown
-from simian_army.core.events import AuditEvent, Phase
+from simian_army.core.events.attempts import Attempt
+from simian_army.core.events.event import AuditEvent, Phase
+from simian_army.core.evidence.pass_criteria import PassCriteria
 from simian_army.core.fault_options import EndsAlone
-from simian_army.core.model import (
+from simian_army.core.model.entities import (
     Decision,
     Evidence,
     Fault,
@@ -22,13 +22,13 @@ from simian_army.core.model import (
     Selector,
     Target,
 )
-from simian_army.core.params import Param, read_params
-from simian_army.core.pass_criteria import PassCriteria
-from simian_army.core.ports.aws import AwsPort
-from simian_army.core.ports.kubernetes import KubernetesNearPort, KubernetesPort
-from simian_army.core.ports.toxiproxy import ToxiproxyPort
-from simian_army.core.protocols import FaultKind, Guard, Monkey, Notice, Notifier, Platform, Scene
-from simian_army.core.targets import annotation_key
+from simian_army.core.model.params import Param, read_params
+from simian_army.core.model.targets import annotation_key
+from simian_army.core.plugins.ports.aws import AwsPort
+from simian_army.core.plugins.ports.kubernetes import KubernetesNearPort, KubernetesPort
+from simian_army.core.plugins.ports.toxiproxy import ToxiproxyPort
+from simian_army.core.plugins.protocols import FaultKind, Guard, Monkey, Notice, Notifier, Platform, Scene
+from simian_army.core.util.errors import Conflict, Forbidden, Gone, PlatformError, Refused, SimianError, Unknown
 
 Verdict = Decision  # the released name of a guard's decision
 

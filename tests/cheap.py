@@ -16,8 +16,8 @@ from botocore.client import ClientCreator
 from botocore.model import ServiceModel
 
 from simian_army.cli.commands import LazyCommands
-from simian_army.core import threads
-from simian_army.core.remote_user import is_restricted_session
+from simian_army.core.util import threads
+from simian_army.core.util.remote_user import is_restricted_session
 from simian_army.faults.kubernetes.secret_fault import secret_backup
 from simian_army.ledger import sqlite
 from simian_army.recovery.watchdog import heartbeat

@@ -17,8 +17,8 @@ from hypothesis import HealthCheck, is_hypothesis_test, settings
 from simian_army.app.context import read_config
 from simian_army.app.watchdog import WatchdogStarter
 from simian_army.app.watchdog_process import run_watchdog
-from simian_army.core.log import JSON_LINES
-from simian_army.core.printed_commands import Destination, set_destination
+from simian_army.core.util.log import JSON_LINES
+from simian_army.core.util.printed_commands import Destination, set_destination
 from simian_army.recovery.watchdog import client
 from tests.cheap import take_shortcuts
 from tests.dates import fixed_date
@@ -50,7 +50,7 @@ examples = int(os.environ.get("SIMIAN_EXAMPLES", "5000"))
 settings.register_profile("soak", ours, derandomize=False, max_examples=examples, database=None)
 settings.load_profile("ours")
 
-# as core/log.py does at its first message: a test that captures logs before would leave them on stdout
+# as core/util/log.py does at its first message: a test that captures logs before would leave them on stdout
 structlog.configure(logger_factory=lambda *_: structlog.PrintLogger(sys.stderr))
 
 REAL = {"real_cluster", "real_node", "built_image", "real_toxiproxy", "postgres", "helm", "alertmanager", "prometheus"}

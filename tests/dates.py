@@ -9,7 +9,7 @@ from datetime import UTC, datetime
 
 import time_machine
 
-from simian_army.core.clock import SystemClock
+from simian_army.core.util.clock import SystemClock
 
 START = datetime.fromisoformat(os.environ.get("SIMIAN_TEST_DATE", "2026-12-02T10:00:00+00:00"))
 """When every test session begins. The variable is for finding out whether the product depends on the date."""

@@ -4,8 +4,8 @@ from __future__ import annotations
 
 from datetime import datetime
 
-from simian_army.core import marks
-from simian_army.core.model import Fault, Mark
+from simian_army.core.model import marks
+from simian_army.core.model.entities import Fault, Mark
 
 
 def signed(key: bytes, fleet: str, run: str, fault: Fault, deadline: datetime) -> Mark:

@@ -11,7 +11,7 @@ from tools.cluster.waiting import BUSY
 
 CARELESS_TESTS = """
 import threading
-from simian_army.core.threads import Executor
+from simian_army.core.util.threads import Executor
 from tests import threads
 
 threads.BUSY = 1

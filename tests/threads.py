@@ -19,7 +19,7 @@ from weakref import WeakKeyDictionary
 
 import pytest
 
-from simian_army.core.threads import BACKGROUND_ERROR, Executor
+from simian_army.core.util.threads import BACKGROUND_ERROR, Executor
 from tools.cluster.waiting import BUSY
 
 LASTING = {"apprise.apprise", "simian_army.measuring.stalls"}

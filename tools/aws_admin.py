@@ -10,7 +10,7 @@ from botocore.config import Config
 from botocore.loaders import create_loader
 from botocore.session import Session
 
-from simian_army.core.model import NOTHING
+from simian_army.core.model.entities import NOTHING
 from simian_army.embedded.aws import ACCOUNT, REGION, CloudServer
 
 IMAGE = "ami-0123456789abcdef0"

@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from simian_army.core.plugins import Plugin, installed
+from simian_army.core.plugins.discovery import Plugin, installed
 
 
 def built_in_faults() -> dict[str, Plugin]:

@@ -18,10 +18,10 @@ from simian_army.config.model import RENAMED_KEYS, Section, fields_of
 from simian_army.config.monkey_section import MonkeySection
 from simian_army.config.schema import Settings
 from simian_army.core.fault_options import FaultOptions
-from simian_army.core.params import declared_params
-from simian_army.core.plugins import installed
-from simian_army.core.ports.kubernetes import HOG_IMAGE, TOXIPROXY
-from simian_army.core.resilience.settings import PYTHON_IMAGE
+from simian_army.core.model.params import declared_params
+from simian_army.core.model.resilience.settings import PYTHON_IMAGE
+from simian_army.core.plugins.discovery import installed
+from simian_army.core.plugins.ports.kubernetes import HOG_IMAGE, TOXIPROXY
 from simian_army.monkeys.conformity.monkey import RULES, facts_for
 from simian_army.platforms.kubernetes.permissions import (
     PROGRAMS,

@@ -14,14 +14,14 @@ from tempfile import TemporaryDirectory
 from time import perf_counter
 
 from benchmarks.parts.fake_platform import CLOCK, FakeWatchdog, always_healthy
-from simian_army.core.backends import HaltSwitch
-from simian_army.core.events import EventFactory, HeldFault, Phase, Run
-from simian_army.core.fault_events import fault_json
+from simian_army.core.events.backends import HaltSwitch
+from simian_army.core.events.event import EventFactory, HeldFault, Phase, Run
+from simian_army.core.events.fault_events import fault_json
 from simian_army.core.fault_options import FaultKinds
-from simian_army.core.marks import sign
-from simian_army.core.model import Fault, Mark, Target
-from simian_army.core.protocols import FaultKind
-from simian_army.core.reasons import NO_REASON, Reason
+from simian_army.core.model.entities import Fault, Mark, Target
+from simian_army.core.model.marks import sign
+from simian_army.core.model.reasons import NO_REASON, Reason
+from simian_army.core.plugins.protocols import FaultKind
 from simian_army.engine.context import EngineContext
 from simian_army.engine.due_after import DueAfter, OptInHistory
 from simian_army.engine.engine import InFlight

@@ -7,9 +7,9 @@ from collections.abc import Callable, Collection, Iterator, Mapping
 from dataclasses import dataclass, field
 from typing import ClassVar
 
-from simian_army.core.clock import SystemClock
-from simian_army.core.events import HeldFault
-from simian_army.core.model import Evidence, Fault, Health, Json, Mark, Selector, Target
+from simian_army.core.events.event import HeldFault
+from simian_army.core.model.entities import Evidence, Fault, Health, Json, Mark, Selector, Target
+from simian_army.core.util.clock import SystemClock
 
 CLOCK = SystemClock()
 

@@ -43,7 +43,7 @@ LATE: Mapping[str, str] = {
     "simian_army.config.load": "health --help",
     "simian_army.config.manifests.reader": "conform",
     "simian_army.console.server": "run --help",
-    "simian_army.core.http_client": "once pods",
+    "simian_army.core.util.http_client": "once pods",
     "simian_army.embedded.demo_cloud": "once pods",
     "simian_army.embedded.demo_cluster": "once pods",
     "simian_army.embedded.demo_proxies": "once pods",

@@ -19,8 +19,8 @@ import psycopg
 
 from simian_army.app.context import open_context, read_config
 from simian_army.console.server import open_console
-from simian_army.core.events import AuditEvent, Phase
-from simian_army.core.values import replace
+from simian_army.core.events.event import AuditEvent, Phase
+from simian_army.core.util.values import replace
 from tools.cluster.postgres import Postgres, find_binaries
 from tools.figures import Figure
 from tools.simulations.ledger_history import EVENTS_EACH, PERIOD, append_all, fault_events

@@ -17,7 +17,7 @@ from urllib.request import Request, urlopen
 
 from benchmarks.parts.server import server_process
 from simian_army.app.platforms import EMBEDDED_URLS
-from simian_army.core.events import HeldFault
+from simian_army.core.events.event import HeldFault
 from simian_army.embedded.aws import REGION
 from simian_army.embedded.toxiproxy.server import ToxiServer
 from simian_army.platforms.aws.marks import to_tags

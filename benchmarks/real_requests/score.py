@@ -16,7 +16,7 @@ from statistics import fmean
 
 from benchmarks.real_requests import plan
 from benchmarks.real_requests.servers import prometheus
-from simian_army.core.real_work import UserRequests
+from simian_army.core.evidence.real_work import UserRequests
 from simian_army.counters.request_reader import RequestReader
 from simian_army.counters.request_sources import PRESETS, CountedService, Preset, RequestSource
 from simian_army.counters.samples import Period

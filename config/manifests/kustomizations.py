@@ -11,8 +11,8 @@ from typing import Any
 import yaml
 
 from simian_army.config.manifests.loader import read_documents
-from simian_army.core.text import decode, join_first
-from simian_army.core.values import Value
+from simian_army.core.util.text import decode, join_first
+from simian_army.core.util.values import Value
 
 NAMES = ("kustomization.yaml", "kustomization.yml")
 PATCHES = ("patches", "patchesStrategicMerge", "patchesJson6902")

@@ -13,9 +13,9 @@ import yaml
 from simian_army.config.manifests.kustomizations import Changes, find_changes
 from simian_army.config.manifests.loader import Items, Section, TooLargeError, line_of, read_documents
 from simian_army.config.yaml_text import paste_hint
-from simian_army.core.errors import ConfigError, Mistake, UsageError
-from simian_army.core.text import decode
-from simian_army.core.values import Value
+from simian_army.core.util.errors import ConfigError, Mistake, UsageError
+from simian_army.core.util.text import decode
+from simian_army.core.util.values import Value
 from simian_army.platforms.kubernetes.api_schema import LIST, FieldMistake, find_mistakes
 
 ENDINGS = (".yaml", ".yml", ".json")

@@ -10,17 +10,17 @@ from typing import Annotated, Any
 from simian_army.config.key_types import Duration, Names
 from simian_army.config.model import AfterValidator, Field, LocatedError, Section, field_validator, model_validator
 from simian_army.config.platforms import Hosts, Labels, check_image, check_key
-from simian_army.core.errors import ParameterError
-from simian_army.core.kubernetes.rules import is_quantity, parse_quantity
-from simian_army.core.resilience.settings import (
+from simian_army.core.model.kubernetes.rules import is_quantity, parse_quantity
+from simian_army.core.model.resilience.settings import (
     SHORTEST_TIME_LIMIT,
     SIDECAR_LIMITS,
     SIDECAR_REQUESTS,
     ResilienceSettings,
 )
-from simian_army.core.resilience.weakness_ids import WEAKNESS_IDS
-from simian_army.core.text import quoted
-from simian_army.core.values import replace
+from simian_army.core.model.resilience.weakness_ids import WEAKNESS_IDS
+from simian_army.core.util.errors import ParameterError
+from simian_army.core.util.text import quoted
+from simian_army.core.util.values import replace
 
 _DEFAULT = ResilienceSettings()
 _SECOND = timedelta(seconds=1)

@@ -6,12 +6,12 @@ from collections.abc import Sequence
 from functools import partial
 
 from simian_army import Target
-from simian_army.core.kubernetes.fields import at, items_at
-from simian_army.core.marks import LABEL as HELD
-from simian_army.core.printed_commands import CommandValue, aws, aws_fields
-from simian_army.core.tag_spellings import spelled_for
-from simian_army.core.text import maybe_quoted
-from simian_army.core.values import Value
+from simian_army.core.model.kubernetes.fields import at, items_at
+from simian_army.core.model.marks import LABEL as HELD
+from simian_army.core.model.tag_spellings import spelled_for
+from simian_army.core.util.printed_commands import CommandValue, aws, aws_fields
+from simian_army.core.util.text import maybe_quoted
+from simian_army.core.util.values import Value
 from simian_army.monkeys.conformity.rule import Problem, Rule
 
 MEMBER = "aws:autoscaling:groupName"

@@ -6,7 +6,7 @@ from collections import Counter
 from math import ceil
 
 from simian_army import Target
-from simian_army.core.printed_commands import ENABLE_GROUP_SHIFT, aws
+from simian_army.core.util.printed_commands import ENABLE_GROUP_SHIFT, aws
 from simian_army.monkeys.conformity.rule import Problem, Rule
 
 _OPT_INS = ("simian-army/chaos", "simian-army/chaos.zone-shift")

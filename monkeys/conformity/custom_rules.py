@@ -8,11 +8,11 @@ from importlib.util import find_spec
 from typing import Any
 
 from simian_army import Json, Target
-from simian_army.core.errors import ParameterError
-from simian_army.core.kubernetes.workload_facts import OBJECT
-from simian_army.core.log import warn
-from simian_army.core.plugins import installed
-from simian_army.core.text import suggest_or_list
+from simian_army.core.model.kubernetes.workload_facts import OBJECT
+from simian_army.core.plugins.discovery import installed
+from simian_army.core.util.errors import ParameterError
+from simian_army.core.util.log import warn
+from simian_army.core.util.text import suggest_or_list
 from simian_army.monkeys.conformity.rule import WORKLOADS, Problem, Rule
 
 KEYS = ("name", "expression", "message", "severity", "kinds")

@@ -6,7 +6,7 @@ from collections.abc import Mapping, Sequence
 from typing import Any
 
 from simian_army import Target
-from simian_army.core.printed_commands import aws
+from simian_army.core.util.printed_commands import aws
 from simian_army.monkeys.conformity.rule import Problem, Rule
 
 

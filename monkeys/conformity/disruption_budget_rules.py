@@ -5,7 +5,7 @@ from __future__ import annotations
 from collections.abc import Sequence
 
 from simian_army import Target
-from simian_army.core.kubernetes.workload_facts import (
+from simian_army.core.model.kubernetes.workload_facts import (
     BUDGET_STATUS,
     BUDGETS,
     OWNER_PODS,
@@ -13,8 +13,8 @@ from simian_army.core.kubernetes.workload_facts import (
     autoscalers_of,
     budget_status_of,
 )
-from simian_army.core.printed_commands import kubectl
-from simian_army.core.text import join_first
+from simian_army.core.util.printed_commands import kubectl
+from simian_army.core.util.text import join_first
 from simian_army.monkeys.conformity.remedies import SCALING, least_pods, patch
 from simian_army.monkeys.conformity.rule import POD, REPLICATED, RESTART_POLICY, Problem, Rule
 

@@ -5,7 +5,7 @@ from __future__ import annotations
 from functools import partial
 
 from simian_army import Target
-from simian_army.core.printed_commands import aws
+from simian_army.core.util.printed_commands import aws
 from simian_army.monkeys.conformity.rule import Problem, Rule
 
 

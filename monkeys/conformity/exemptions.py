@@ -14,11 +14,11 @@ from string import whitespace
 from typing import Any
 
 from simian_army import Finding, Target
-from simian_army.core.errors import ParameterError
-from simian_army.core.kubernetes.workload_facts import OWN_NAMESPACE, TODAY
-from simian_army.core.patterns import matches_patterns
-from simian_army.core.text import check_length, maybe_quoted, quoted, suggest_or_list
-from simian_army.core.values import Value, replace
+from simian_army.core.model.kubernetes.workload_facts import OWN_NAMESPACE, TODAY
+from simian_army.core.util.errors import ParameterError
+from simian_army.core.util.patterns import matches_patterns
+from simian_army.core.util.text import check_length, maybe_quoted, quoted, suggest_or_list
+from simian_army.core.util.values import Value, replace
 from simian_army.monkeys.conformity.rule import MONKEY, Problem
 
 MARK = "simian-army/exempt"

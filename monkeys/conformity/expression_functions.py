@@ -12,7 +12,7 @@ from decimal import Decimal
 from itertools import pairwise
 from typing import Any, NamedTuple
 
-from simian_army.core.kubernetes.rules import is_quantity, parse_quantity
+from simian_army.core.model.kubernetes.rules import is_quantity, parse_quantity
 
 LARGEST = 2**63 - 1  # CEL integers have 64 bits
 

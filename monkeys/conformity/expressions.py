@@ -14,9 +14,9 @@ from cel_expr_python import cel
 from cel_expr_python.ext import ext_lists, ext_optional, ext_strings
 
 from simian_army import Json
-from simian_army.core.errors import ParameterError
-from simian_army.core.kubernetes.workload_facts import OBJECT
-from simian_army.core.text import suggest
+from simian_army.core.model.kubernetes.workload_facts import OBJECT
+from simian_army.core.util.errors import ParameterError
+from simian_army.core.util.text import suggest
 from simian_army.monkeys.conformity.expression_functions import FUNCTIONS
 
 NAMES = (

@@ -8,9 +8,9 @@ from functools import partial
 from statistics import median
 
 from simian_army import Target
-from simian_army.core.kubernetes.workload_facts import HISTORY, HISTORY_DAYS, PastFault, history_of
-from simian_army.core.printed_commands import simian
-from simian_army.core.text import is_quoted_number
+from simian_army.core.model.kubernetes.workload_facts import HISTORY, HISTORY_DAYS, PastFault, history_of
+from simian_army.core.util.printed_commands import simian
+from simian_army.core.util.text import is_quoted_number
 from simian_army.monkeys.conformity.proofs import command_for, describe_fault, describe_last_retest, open_failure
 from simian_army.monkeys.conformity.rule import ALL_WORKLOADS, Problem, Rule
 

@@ -6,8 +6,8 @@ from collections.abc import Mapping, Sequence
 from typing import Any
 
 from simian_army import Json, Target
-from simian_army.core.kubernetes.fields import items_at
-from simian_army.core.kubernetes.workload_facts import (
+from simian_army.core.model.kubernetes.fields import items_at
+from simian_army.core.model.kubernetes.workload_facts import (
     API_EXTENSIONS,
     DECLARED_REPLICAS,
     DEFAULT_REQUESTS,
@@ -17,7 +17,7 @@ from simian_army.core.kubernetes.workload_facts import (
     extensions_of,
     services_of,
 )
-from simian_army.core.printed_commands import kubectl
+from simian_army.core.util.printed_commands import kubectl
 from simian_army.monkeys.conformity.exemptions import PREFIX
 from simian_army.monkeys.conformity.remedies import ROLLOUT, SCALING, change_pods, least_pods, more_pods
 from simian_army.monkeys.conformity.rule import ALL_WORKLOADS, POD, REPLICATED, Problem, Rule

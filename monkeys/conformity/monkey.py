@@ -7,8 +7,8 @@ from random import Random
 from typing import Any, ClassVar
 
 from simian_army import Finding, Needs, Target
-from simian_army.core.kubernetes.hooks import runs_once
-from simian_army.core.kubernetes.workload_facts import (
+from simian_army.core.model.kubernetes.hooks import runs_once
+from simian_army.core.model.kubernetes.workload_facts import (
     ALL_PODS,
     HISTORY,
     OWN_NAMESPACE,
@@ -17,8 +17,8 @@ from simian_army.core.kubernetes.workload_facts import (
     TODAY,
     autoscalers_of,
 )
-from simian_army.core.resilience.weakness_ids import WEAKNESS_IDS
-from simian_army.core.targets import OPT_OUT
+from simian_army.core.model.resilience.weakness_ids import WEAKNESS_IDS
+from simian_army.core.model.targets import OPT_OUT
 from simian_army.monkeys.conformity import (
     aws_rules,
     aws_zone_rules,

@@ -7,9 +7,10 @@ from itertools import chain, zip_longest
 from math import ceil
 
 from simian_army import Json, Target
-from simian_army.core.kubernetes.fields import at, items_at
-from simian_army.core.kubernetes.label_selectors import compile_selector
-from simian_army.core.kubernetes.workload_facts import (
+from simian_army.core.model.entities import Health
+from simian_army.core.model.kubernetes.fields import at, items_at
+from simian_army.core.model.kubernetes.label_selectors import compile_selector
+from simian_army.core.model.kubernetes.workload_facts import (
     LIMITS,
     PLACEMENT,
     REVISION_LABELS,
@@ -19,9 +20,8 @@ from simian_army.core.kubernetes.workload_facts import (
     limits_of,
     placement_of,
 )
-from simian_army.core.model import Health
-from simian_army.core.text import counted
-from simian_army.core.values import Value, replace
+from simian_army.core.util.text import counted
+from simian_army.core.util.values import Value, replace
 from simian_army.monkeys.conformity.remedies import ROLLOUT, SCALING, change_pods, least_pods, more_pods, pod_spec_of
 from simian_army.monkeys.conformity.rule import NODE, POD_LABELS, REPLICATED, ZONE, Problem, Rule
 

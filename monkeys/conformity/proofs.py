@@ -6,9 +6,9 @@ from collections.abc import Sequence
 from itertools import takewhile
 
 from simian_army import Finding, Target
-from simian_army.core.kubernetes.workload_facts import HELPFUL, History, PastFault, history_of, placement_of
-from simian_army.core.printed_commands import simian
-from simian_army.core.text import counted
+from simian_army.core.model.kubernetes.workload_facts import HELPFUL, History, PastFault, history_of, placement_of
+from simian_army.core.util.printed_commands import simian
+from simian_army.core.util.text import counted
 from simian_army.monkeys.conformity.remedies import least_pods
 from simian_army.monkeys.conformity.rule import MONKEY, NODE, POD, WORKLOADS, ZONE, Rule
 

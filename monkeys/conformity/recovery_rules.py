@@ -8,10 +8,10 @@ from collections.abc import Mapping, Sequence
 from math import ceil
 
 from simian_army import Json, Target
-from simian_army.core.kubernetes.fields import at, items_at
-from simian_army.core.kubernetes.label_selectors import compile_selector
-from simian_army.core.kubernetes.rules import tolerates
-from simian_army.core.kubernetes.workload_facts import (
+from simian_army.core.model.kubernetes.fields import at, items_at
+from simian_army.core.model.kubernetes.label_selectors import compile_selector
+from simian_army.core.model.kubernetes.rules import tolerates
+from simian_army.core.model.kubernetes.workload_facts import (
     BUDGET_STATUS,
     OWNER_PODS,
     RESCHEDULING,

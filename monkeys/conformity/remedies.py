@@ -6,8 +6,8 @@ import json
 from collections.abc import Iterator
 
 from simian_army import Json, Target
-from simian_army.core.kubernetes.workload_facts import AUTOSCALERS, TEMPLATE_FROM, autoscalers_of, minimum_pods
-from simian_army.core.printed_commands import kubectl
+from simian_army.core.model.kubernetes.workload_facts import AUTOSCALERS, TEMPLATE_FROM, autoscalers_of, minimum_pods
+from simian_army.core.util.printed_commands import kubectl
 from simian_army.monkeys.conformity.rule import AT_ONCE, REPLICAS, Problem, replicas_of
 
 POD_SPEC = "spec.template.spec"

@@ -5,8 +5,8 @@ from __future__ import annotations
 from collections.abc import Callable
 
 from simian_army import Target
-from simian_army.core.kubernetes.workload_facts import SOURCES
-from simian_army.core.values import Value, replace
+from simian_army.core.model.kubernetes.workload_facts import SOURCES
+from simian_army.core.util.values import Value, replace
 
 MONKEY = "conformity"
 """The monkey's name, as recorded in its findings."""

@@ -9,10 +9,10 @@ from collections.abc import Iterable, Mapping
 from datetime import date
 
 from simian_army import Finding, Json, Target
-from simian_army.core.kubernetes.workload_facts import TODAY
-from simian_army.core.resilience.names import RESILIENCE
-from simian_army.core.resilience.weakness_ids import SPLIT_FROM, WEAKNESS_IDS
-from simian_army.core.values import replace
+from simian_army.core.model.kubernetes.workload_facts import TODAY
+from simian_army.core.model.resilience.names import RESILIENCE
+from simian_army.core.model.resilience.weakness_ids import SPLIT_FROM, WEAKNESS_IDS
+from simian_army.core.util.values import replace
 from simian_army.monkeys.conformity.exemptions import (
     ANNOTATIONS,
     apply_exemptions,

@@ -7,8 +7,8 @@ from random import Random
 from typing import Any, ClassVar
 
 from simian_army import Fault, Needs, Target
-from simian_army.core.resilience.names import LAST_TEST, RESILIENCE, TEST_POD
-from simian_army.core.subjects import REVISION
+from simian_army.core.model.resilience.names import LAST_TEST, RESILIENCE, TEST_POD
+from simian_army.core.model.tested_workloads import REVISION
 from simian_army.monkeys.random_draw import shuffled
 
 

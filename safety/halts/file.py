@@ -14,10 +14,10 @@ from datetime import UTC, datetime
 from pathlib import Path
 from typing import ClassVar
 
-from simian_army.core.files import replace_file
-from simian_army.core.model import Halt
-from simian_army.core.printed_commands import simian
-from simian_army.core.values import Value
+from simian_army.core.model.entities import Halt
+from simian_army.core.util.files import replace_file
+from simian_army.core.util.printed_commands import simian
+from simian_army.core.util.values import Value
 from simian_army.safety.halts.sources import NO_REASON, Unreadable
 
 LONGEST_REASON = 2000  # bytes; the file is read ten times a second, and its content appears in every denial

@@ -8,10 +8,10 @@ from __future__ import annotations
 from collections.abc import Collection, Mapping
 from typing import TYPE_CHECKING, ClassVar
 
-from simian_army.core.errors import Forbidden, Refused
-from simian_army.core.model import Halt
-from simian_army.core.printed_commands import kubectl, simian
-from simian_army.core.values import Value, replace
+from simian_army.core.model.entities import Halt
+from simian_army.core.util.errors import Forbidden, Refused
+from simian_army.core.util.printed_commands import kubectl, simian
+from simian_army.core.util.values import Value, replace
 
 if TYPE_CHECKING:
     from simian_army.platforms.kubernetes.halts import HaltAnnotations

@@ -7,12 +7,12 @@ from collections.abc import Callable, Collection, Iterable, Sequence
 
 from msgspec import Struct, field
 
-from simian_army.core.backends import HaltState, HaltSwitch
-from simian_army.core.clock import Clock
-from simian_army.core.events import AuditEvent
-from simian_army.core.model import Halt
-from simian_army.core.threads import start_thread
-from simian_army.core.values import Value, replace
+from simian_army.core.events.backends import HaltState, HaltSwitch
+from simian_army.core.events.event import AuditEvent
+from simian_army.core.model.entities import Halt
+from simian_army.core.util.clock import Clock
+from simian_army.core.util.threads import start_thread
+from simian_army.core.util.values import Value, replace
 from simian_army.safety.halts.recorder import HaltRecorder
 from simian_army.safety.halts.sources import BrokenSource, HaltSource, LedgerSource
 from simian_army.safety.halts.state import FLEET, TIMEOUT, SourceReading, SourceState

@@ -7,10 +7,10 @@ from datetime import UTC
 
 from msgspec import Struct, field
 
-from simian_army.core.backends import Ledger
-from simian_army.core.events import AuditEvent, EventFactory, Phase
-from simian_army.core.model import Halt
-from simian_army.core.payloads.fleet import HaltData
+from simian_army.core.events.backends import Ledger
+from simian_army.core.events.event import AuditEvent, EventFactory, Phase
+from simian_army.core.events.payloads.fleet import HaltData
+from simian_army.core.model.entities import Halt
 from simian_army.safety.halts.state import SourceState
 
 LONGEST_KEY = 400  # characters; the ledger indexes event keys, and a halt's reason can be long

@@ -8,13 +8,13 @@ from __future__ import annotations
 from collections.abc import Collection, Mapping
 from typing import ClassVar, Protocol
 
-from simian_army.core.backends import Ledger
-from simian_army.core.errors import Refused, SimianError
-from simian_army.core.events import EventFactory, Phase
-from simian_army.core.model import Halt
-from simian_army.core.payloads.fleet import HaltData
-from simian_army.core.printed_commands import simian
-from simian_army.core.values import Value
+from simian_army.core.events.backends import Ledger
+from simian_army.core.events.event import EventFactory, Phase
+from simian_army.core.events.payloads.fleet import HaltData
+from simian_army.core.model.entities import Halt
+from simian_army.core.util.errors import Refused, SimianError
+from simian_army.core.util.printed_commands import simian
+from simian_army.core.util.values import Value
 
 
 class LedgerSource(Value):

@@ -7,8 +7,8 @@ from collections.abc import Mapping
 
 from msgspec import Struct, field
 
-from simian_army.core.errors import SimianError
-from simian_army.core.model import Halt
+from simian_army.core.model.entities import Halt
+from simian_army.core.util.errors import SimianError
 from simian_army.safety.halts.sources import HaltSource
 
 TIMEOUT = 5.0

@@ -8,10 +8,10 @@ from functools import partial
 import msgspec
 from msgspec import Struct
 
-from simian_army.core.conversion import create_decoder
-from simian_army.core.model import Target
-from simian_army.core.text import join_first
-from simian_army.core.values import Value
+from simian_army.core.model.entities import Target
+from simian_army.core.util.conversion import create_decoder
+from simian_army.core.util.text import join_first
+from simian_army.core.util.values import Value
 from simian_army.platforms.probe_server import ProbeServer
 from simian_army.platforms.promql import Query
 from simian_army.safety.probes.probe import Limit, ProbeRequest, ProbeResult, filled

@@ -6,13 +6,13 @@ from collections.abc import Callable, Iterable, Iterator, Sequence
 from datetime import timedelta
 from functools import cache, partial
 
-from simian_army.core.errors import SimianError
-from simian_army.core.kubernetes.label_selectors import selector_to_query
-from simian_army.core.model import Json, Selector, Target
-from simian_army.core.reasons import NO_REASON, Code, Reason
-from simian_army.core.resilience.routes import MAX_ROUTES, REQUESTS
-from simian_army.core.targets import MOST_WORKLOADS
-from simian_army.core.values import Value, replace
+from simian_army.core.model.entities import Json, Selector, Target
+from simian_army.core.model.kubernetes.label_selectors import selector_to_query
+from simian_army.core.model.reasons import NO_REASON, Code, Reason
+from simian_army.core.model.resilience.routes import MAX_ROUTES, REQUESTS
+from simian_army.core.model.targets import MOST_WORKLOADS
+from simian_army.core.util.errors import SimianError
+from simian_army.core.util.values import Value, replace
 from simian_army.measuring.owner_limits import limits_of_workload
 from simian_army.measuring.request_stream import MIN_RATE, RATE, RequestSource
 from simian_army.platforms.kubernetes.declared_dependencies import listed_words

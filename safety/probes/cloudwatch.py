@@ -6,12 +6,12 @@ from collections.abc import Sequence
 from datetime import timedelta
 from typing import TYPE_CHECKING, ClassVar
 
-from simian_army.core.clock import Clock
-from simian_army.core.errors import PlatformError
-from simian_army.core.model import Target
-from simian_army.core.ports.aws import Alarm
-from simian_army.core.text import decimal_text, join_first, span
-from simian_army.core.values import Value, replace
+from simian_army.core.model.entities import Target
+from simian_army.core.plugins.ports.aws import Alarm
+from simian_army.core.util.clock import Clock
+from simian_army.core.util.errors import PlatformError
+from simian_army.core.util.text import decimal_text, join_first, span
+from simian_army.core.util.values import Value, replace
 from simian_army.safety.probes.probe import Limit, ProbeRequest, ProbeResult, broken_limit, limits_in_words
 
 if TYPE_CHECKING:

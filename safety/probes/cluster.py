@@ -6,10 +6,10 @@ from collections.abc import Callable
 from functools import partial
 from typing import TYPE_CHECKING, ClassVar
 
-from simian_army.core.amounts import Amount
-from simian_army.core.model import Health, Target
-from simian_army.core.text import plural
-from simian_army.core.values import Value
+from simian_army.core.model.entities import Health, Target
+from simian_army.core.util.amounts import Amount
+from simian_army.core.util.text import plural
+from simian_army.core.util.values import Value
 from simian_army.platforms.promql import KUBERNETES, node_of
 from simian_army.safety.probes.probe import Limit, ProbeRequest, ProbeResult
 

@@ -9,12 +9,12 @@ from collections.abc import Iterator
 from datetime import timedelta
 from functools import partial
 
-from simian_army.core.clock import Clock
-from simian_army.core.errors import SimianError
-from simian_army.core.kubernetes.services import named_ports_of, resolve_port
-from simian_army.core.model import Json, Target
-from simian_army.core.reasons import Code, Reason
-from simian_army.core.values import replace
+from simian_army.core.model.entities import Json, Target
+from simian_army.core.model.kubernetes.services import named_ports_of, resolve_port
+from simian_army.core.model.reasons import Code, Reason
+from simian_army.core.util.clock import Clock
+from simian_army.core.util.errors import SimianError
+from simian_army.core.util.values import replace
 from simian_army.measuring.owner_limits import limits_of_workload
 from simian_army.measuring.partial_outage import HANG
 from simian_army.measuring.request_stream import MIN_RATE, RequestSource

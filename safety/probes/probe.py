@@ -5,9 +5,9 @@ from __future__ import annotations
 from collections.abc import Callable, Sequence
 from typing import Protocol
 
-from simian_army.core.model import Target
-from simian_army.core.text import decimal_text
-from simian_army.core.values import Value
+from simian_army.core.model.entities import Target
+from simian_army.core.util.text import decimal_text
+from simian_army.core.util.values import Value
 from simian_army.platforms.promql import Query, values
 
 

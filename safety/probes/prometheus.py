@@ -9,10 +9,10 @@ from typing import Any
 import msgspec
 from msgspec import Struct
 
-from simian_army.core.conversion import create_decoder
-from simian_army.core.model import Target
-from simian_army.core.text import decimal_text, one_line
-from simian_army.core.values import Value
+from simian_army.core.model.entities import Target
+from simian_army.core.util.conversion import create_decoder
+from simian_army.core.util.text import decimal_text, one_line
+from simian_army.core.util.values import Value
 from simian_army.platforms.probe_server import ProbeResponse, ProbeServer
 from simian_army.platforms.promql import Query, described_warnings, post_query
 from simian_army.safety.probes.probe import Limit, ProbeRequest, ProbeResult, broken_limit, filled, limits_in_words

@@ -8,10 +8,10 @@ from collections.abc import Callable, Sequence
 
 from msgspec import Struct, field
 
-from simian_army.core.clock import Clock
-from simian_army.core.errors import SimianError
-from simian_army.core.threads import start_thread
-from simian_army.core.values import Value
+from simian_army.core.util.clock import Clock
+from simian_army.core.util.errors import SimianError
+from simian_army.core.util.threads import start_thread
+from simian_army.core.util.values import Value
 from simian_army.safety.probes.probe import ProbeRequest, ProbeResult
 
 FRESH = 3.0

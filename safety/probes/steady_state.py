@@ -4,10 +4,10 @@ from __future__ import annotations
 
 from collections.abc import Callable, Container, Iterable, Sequence
 
-from simian_army.core.clock import Clock
-from simian_army.core.model import Target
-from simian_army.core.probe_limits import ProbeLimits, RequiredLimits
-from simian_army.core.values import Value, replace
+from simian_army.core.evidence.probe_limits import ProbeLimits, RequiredLimits
+from simian_army.core.model.entities import Target
+from simian_army.core.util.clock import Clock
+from simian_army.core.util.values import Value, replace
 from simian_army.measuring.request_stream import RATE, RequestSource
 from simian_army.measuring.stalls import STALLS
 from simian_army.results.measurements import Answer, Sample

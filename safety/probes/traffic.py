@@ -8,13 +8,13 @@ from contextlib import closing
 from datetime import timedelta
 from ipaddress import ip_address
 
-from simian_army.core.clock import Clock
-from simian_army.core.delay_times import LONGEST_WAIT
-from simian_army.core.http_client import HttpClient, HttpResponse
-from simian_army.core.model import Target
-from simian_army.core.reasons import Code, Reason
-from simian_army.core.targets import MOST_WORKLOADS, endpoints_of, is_harmed
-from simian_army.core.values import Value, replace
+from simian_army.core.evidence.delay_times import LONGEST_WAIT
+from simian_army.core.model.entities import Target
+from simian_army.core.model.reasons import Code, Reason
+from simian_army.core.model.targets import MOST_WORKLOADS, endpoints_of, is_harmed
+from simian_army.core.util.clock import Clock
+from simian_army.core.util.http_client import HttpClient, HttpResponse
+from simian_army.core.util.values import Value, replace
 from simian_army.measuring.owner_limits import DEFAULT_TIMEOUT, NO_LIMITS, OwnerLimits, limits_of_workload
 from simian_army.measuring.request_stream import RequestSource, Response, error_of
 from simian_army.measuring.slow_requests import SlowRequestTimer

@@ -5,9 +5,9 @@ from __future__ import annotations
 from importlib import import_module
 from typing import ClassVar
 
-from simian_army.core.errors import PlatformError
-from simian_army.core.model import Target
-from simian_army.core.values import Value
+from simian_army.core.model.entities import Target
+from simian_army.core.util.errors import PlatformError
+from simian_army.core.util.values import Value
 from simian_army.measuring.request_stream import Response, error_of
 from simian_army.platforms.probe_server import ProbeServer, redirected
 from simian_army.safety.probes.probe import Limit, ProbeRequest, ProbeResult
@@ -53,7 +53,7 @@ class WebPageProbe(Value):
             PlatformError: the server did not respond. If ``silence_is_bad`` is true, a failed ``Response`` is returned
                 instead.
         """
-        import_module("simian_army.core.http_client")  # loading it must not count as the page's response time
+        import_module("simian_army.core.util.http_client")  # loading it must not count as the page's response time
         started = self.server.clock.monotonic()
         try:
             response = self.server.get("")

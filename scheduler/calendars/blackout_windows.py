@@ -13,8 +13,8 @@ from functools import partial
 from typing import Protocol
 from zoneinfo import ZoneInfo
 
-from simian_army.core.errors import CalendarError
-from simian_army.core.values import Value
+from simian_army.core.util.errors import CalendarError
+from simian_army.core.util.values import Value
 from simian_army.scheduler.calendars.holidays import DaySet
 from simian_army.scheduler.local_time import DAY, next_local_change, round_up_to_minute
 from simian_army.scheduler.windows import WEEKDAYS, DailyWindow, DateRange

@@ -16,9 +16,9 @@ from dateutil.rrule import rrulestr
 from icalendar.timezone import tzp
 from msgspec import field
 
-from simian_army.core.errors import CalendarError
-from simian_army.core.text import decode, one_line
-from simian_army.core.values import Value
+from simian_army.core.util.errors import CalendarError
+from simian_army.core.util.text import decode, one_line
+from simian_army.core.util.values import Value
 
 MAX_EVENTS = 5000
 """The most events in one calendar. This bounds the work of expanding them, and allows one a day for over 13 years."""

@@ -14,13 +14,13 @@ from zoneinfo import ZoneInfo
 
 from msgspec import Struct, field
 
-from simian_army.core.clock import Clock
-from simian_army.core.errors import CalendarError
-from simian_army.core.files import replace_file
-from simian_army.core.text import span
-from simian_army.core.threads import start_thread
-from simian_army.core.times import TimeForm, format_time
-from simian_army.core.values import Value
+from simian_army.core.util.clock import Clock
+from simian_army.core.util.errors import CalendarError
+from simian_army.core.util.files import replace_file
+from simian_army.core.util.text import span
+from simian_army.core.util.threads import start_thread
+from simian_army.core.util.times import TimeForm, format_time
+from simian_army.core.util.values import Value
 from simian_army.scheduler.calendars.blackout_windows import LOOK_AHEAD
 
 if TYPE_CHECKING:
@@ -314,7 +314,7 @@ def fetcher(ical: str, folder: Path, timeout: float) -> Callable[[], bytes]:
 
 
 def _read_url(url: str, timeout: float) -> bytes:
-    from simian_army.core.http_client import HttpError, download
+    from simian_army.core.util.http_client import HttpError, download
 
     try:
         response = download(url, "text/calendar", timeout=timeout, limit=LIMIT)

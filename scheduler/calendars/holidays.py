@@ -10,9 +10,9 @@ from difflib import get_close_matches
 from functools import lru_cache
 from typing import Protocol
 
-from simian_army.core.errors import CalendarError
-from simian_army.core.text import quoted, suggest_or_list
-from simian_army.core.values import Value, replace
+from simian_army.core.util.errors import CalendarError
+from simian_army.core.util.text import quoted, suggest_or_list
+from simian_army.core.util.values import Value, replace
 from simian_army.scheduler.windows import ends_of, parse_month
 
 LEAP_YEAR = 2024  # so that 02-29 is accepted

@@ -6,7 +6,7 @@ from collections.abc import Callable, Mapping
 from functools import partial
 from typing import Any
 
-from simian_army.core.operators import for_administrators
+from simian_army.core.model.restricted_operators import for_administrators
 
 _RUN = ("reason", "waive", "dry_run", "report", "fail_on", "verbose", "as_json")
 

@@ -8,13 +8,13 @@ from contextlib import AbstractContextManager, nullcontext
 from simian_army.actions.recovered_faults import close_recovered_faults
 from simian_army.app.context import Context
 from simian_army.app.notices import sending_notices
-from simian_army.core.attempts import Attempt
-from simian_army.core.errors import SimianError, UsageError
-from simian_army.core.events import AuditEvent, Phase, Run
-from simian_army.core.payloads.findings import WriteOffData
-from simian_army.core.payloads.results import AnalysisData, CauseRow
-from simian_army.core.printed_commands import simian
-from simian_army.core.protocols import FIXED
+from simian_army.core.events.attempts import Attempt
+from simian_army.core.events.event import AuditEvent, Phase, Run
+from simian_army.core.events.payloads.findings import WriteOffData
+from simian_army.core.events.payloads.results import AnalysisData, CauseRow
+from simian_army.core.plugins.protocols import FIXED
+from simian_army.core.util.errors import SimianError, UsageError
+from simian_army.core.util.printed_commands import simian
 from simian_army.results.analyses import analysis_event, unblock_closed, without_outcome
 from simian_army.results.failures import WRITTEN_OFF, FailureLog, failures_in, find_workload
 

@@ -7,13 +7,13 @@ from collections.abc import Iterator
 from simian_army.app.actors import verified_name
 from simian_army.app.context import Context
 from simian_army.config.schema import Settings
-from simian_army.core.approvals import person_of, read_approvers
-from simian_army.core.errors import Refused, UsageError
-from simian_army.core.events import Phase, Run
-from simian_army.core.payloads.base import AnyData, EventData
-from simian_army.core.payloads.fleet import RequestData
-from simian_army.core.payloads.game_days import OrderData, StepStartData
-from simian_army.core.printed_commands import simian
+from simian_army.core.events.approvals import person_of, read_approvers
+from simian_army.core.events.event import Phase, Run
+from simian_army.core.events.payloads.base import AnyData, EventData
+from simian_army.core.events.payloads.fleet import RequestData
+from simian_army.core.events.payloads.game_days import OrderData, StepStartData
+from simian_army.core.util.errors import Refused, UsageError
+from simian_army.core.util.printed_commands import simian
 from simian_army.ledger.ledger import SqlLedger
 from simian_army.results.game_day_progress import DAY_STARTED, REPEAT
 from simian_army.results.pending_runs import PendingRun, pending_runs

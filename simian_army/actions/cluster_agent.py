@@ -14,9 +14,9 @@ from simian_army.agent.leader.kubernetes import KubernetesLeaseStore
 from simian_army.app.context import Context
 from simian_army.app.halt_sources import CLUSTER_TIMEOUT
 from simian_army.app.watchdog import read_records
-from simian_army.core.clock import SystemClock
-from simian_army.core.errors import Forbidden, SimianError, WrongPlace
-from simian_army.core.values import Value
+from simian_army.core.util.clock import SystemClock
+from simian_army.core.util.errors import Forbidden, SimianError, WrongPlace
+from simian_army.core.util.values import Value
 from simian_army.platforms.kubernetes.halts import HaltAnnotations
 from simian_army.platforms.kubernetes.own_objects import OwnLease
 from simian_army.platforms.kubernetes.settings import ClusterSettings

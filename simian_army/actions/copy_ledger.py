@@ -11,9 +11,9 @@ from simian_army.actions.open_days import open_days
 from simian_army.app.context import HOW_TO_WRITE, SQLITE, Context, actor, earlier_keys, fleet_key, parse_ledger_url
 from simian_army.app.lease import LeasePlace, day_locks_of, lease_of, uses_kubernetes_lease
 from simian_army.config.load import insert_secrets
-from simian_army.core.errors import LedgerError, NotLeader, UsageError
-from simian_army.core.files import beside
-from simian_army.core.values import Value
+from simian_army.core.util.errors import LedgerError, NotLeader, UsageError
+from simian_army.core.util.files import beside
+from simian_army.core.util.values import Value
 from simian_army.engine.outbox import Outbox
 from simian_army.ledger.ledger import SqlLedger
 from simian_army.ledger.spool import FileSpool

@@ -12,11 +12,11 @@ from simian_army.app.context import Context
 from simian_army.app.current_blackout import CurrentBlackout
 from simian_army.app.failing_workloads import FailingWorkloads
 from simian_army.app.limits import budget_guard
-from simian_army.core.events import Phase
-from simian_army.core.model import Halt
-from simian_army.core.payloads.runs import RunData
-from simian_army.core.plugins import CONFORMITY
-from simian_army.core.values import Value, replace
+from simian_army.core.events.event import Phase
+from simian_army.core.events.payloads.runs import RunData
+from simian_army.core.model.entities import Halt
+from simian_army.core.plugins.discovery import CONFORMITY
+from simian_army.core.util.values import Value, replace
 from simian_army.recovery.watchdog.state import KnownFault, WatchdogState, known_faults
 from simian_army.results.fleet_summary import FleetFacts, FleetSummary, summarise
 from simian_army.safety.halts.reader import SourceAnswer

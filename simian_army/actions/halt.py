@@ -10,13 +10,13 @@ from typing import TYPE_CHECKING
 from simian_army.agent.config_in_force import find_leader
 from simian_army.app.context import Context, actor, open_context
 from simian_army.app.halt_sources import halt_file, write_halt_configmap
-from simian_army.core.errors import LedgerError, SimianError
-from simian_army.core.events import AuditEvent, Phase, target_name
-from simian_army.core.model import Halt
-from simian_army.core.payloads.faults import IntentData
-from simian_army.core.payloads.fleet import HaltData
-from simian_army.core.times import format_time
-from simian_army.core.values import Value
+from simian_army.core.events.event import AuditEvent, Phase, target_name
+from simian_army.core.events.payloads.faults import IntentData
+from simian_army.core.events.payloads.fleet import HaltData
+from simian_army.core.model.entities import Halt
+from simian_army.core.util.errors import LedgerError, SimianError
+from simian_army.core.util.times import format_time
+from simian_army.core.util.values import Value
 from simian_army.ledger.ledger import SqlLedger
 from simian_army.ledger.lost_rows import RECORD_KEY
 from simian_army.safety.halts.reader import HaltReader, SourceAnswer, unreadable

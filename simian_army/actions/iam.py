@@ -8,8 +8,8 @@ from typing import TYPE_CHECKING
 
 from simian_army.actions.rbac import listed_by
 from simian_army.config.plugin_checks import fault_names
-from simian_army.core.errors import UsageError
-from simian_army.core.plugins import pick
+from simian_army.core.plugins.discovery import pick
+from simian_army.core.util.errors import UsageError
 from simian_army.platforms.aws.balancer_routes import METRIC_READS
 from simian_army.platforms.aws.checks import SCHEDULING, reads_for
 from simian_army.platforms.aws.policy import Reach, Statement, allow

@@ -16,13 +16,13 @@ from simian_army.app.cluster import KUBERNETES, kubernetes_of
 from simian_army.app.context import Context
 from simian_army.app.fleet import Fleet
 from simian_army.config.yaml_text import parse
-from simian_army.core.errors import ConfigError, PlatformError
-from simian_army.core.model import Fault
-from simian_army.core.params import Param, is_blank
-from simian_army.core.protocols import ConfiguredMonkey
-from simian_army.core.reasons import Reason
-from simian_army.core.threads import in_background
-from simian_army.core.values import Value
+from simian_army.core.model.entities import Fault
+from simian_army.core.model.params import Param, is_blank
+from simian_army.core.model.reasons import Reason
+from simian_army.core.plugins.protocols import ConfiguredMonkey
+from simian_army.core.util.errors import ConfigError, PlatformError
+from simian_army.core.util.threads import in_background
+from simian_army.core.util.values import Value
 from simian_army.engine.find import find_candidates
 from simian_army.engine.model import CheckedFault
 

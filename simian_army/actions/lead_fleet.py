@@ -18,15 +18,15 @@ from simian_army.agent.ledger_keeper import INTERVAL as KEEPER_INTERVAL
 from simian_army.agent.ledger_keeper import LedgerKeeper
 from simian_army.agent.request_handler import RequestHandler, answering_requests
 from simian_army.app.build import App, build_app
-from simian_army.core.errors import LeaseTaken, NotLeader
-from simian_army.core.events import Phase
-from simian_army.core.ledger_outage import LedgerOutage
-from simian_army.core.threads import PeriodicTask
-from simian_army.core.values import replace
+from simian_army.core.events.event import Phase
+from simian_army.core.events.ledger_outage import LedgerOutage
+from simian_army.core.util.errors import LeaseTaken, NotLeader
+from simian_army.core.util.threads import PeriodicTask
+from simian_army.core.util.values import replace
 
 if TYPE_CHECKING:
     from simian_army.app.context import Context
-    from simian_army.core.protocols import ConfiguredMonkey
+    from simian_army.core.plugins.protocols import ConfiguredMonkey
     from simian_army.engine.engine import ShowWarnings
     from simian_army.engine.model import FiredRun
 

@@ -9,12 +9,12 @@ from simian_army.agent.fault_request import FaultRequest
 from simian_army.agent.requested_fault import find_monkey
 from simian_army.app.context import Context
 from simian_army.app.fleet import build_fleet
-from simian_army.core.errors import SimianError
-from simian_army.core.model import Fault
-from simian_army.core.needs import Need
-from simian_army.core.params import declared_params
-from simian_army.core.plugins import pick
-from simian_army.core.values import replace
+from simian_army.core.model.entities import Fault
+from simian_army.core.model.params import declared_params
+from simian_army.core.model.unmet_needs import Need
+from simian_army.core.plugins.discovery import pick
+from simian_army.core.util.errors import SimianError
+from simian_army.core.util.values import replace
 from simian_army.engine.find import find_candidates
 from simian_army.forecast.needs import find_needs
 

@@ -7,10 +7,10 @@ from datetime import datetime, timedelta
 from typing import Any
 
 from simian_army.app.day_locks import DayLocks
-from simian_army.core.backends import Ledger
-from simian_army.core.events import Phase
-from simian_army.core.printed_commands import simian
-from simian_army.core.values import Value
+from simian_army.core.events.backends import Ledger
+from simian_army.core.events.event import Phase
+from simian_army.core.util.printed_commands import simian
+from simian_army.core.util.values import Value
 from simian_army.results.game_day_progress import FOR_TIME, GameDayProgress, read_progress
 
 LONGEST = timedelta(days=7)

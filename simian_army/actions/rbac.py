@@ -9,10 +9,10 @@ from simian_army.app.cluster import KUBERNETES, cluster_settings
 from simian_army.app.monkeys import selectors_of
 from simian_army.config.gameday_crd import definition, team_rules
 from simian_army.config.plugin_checks import configured_faults
-from simian_army.core import optional_methods
-from simian_army.core.model import Selector
-from simian_army.core.plugins import CONFORMITY, pick
-from simian_army.core.values import Value, replace
+from simian_army.core.model.entities import Selector
+from simian_army.core.plugins import optional_methods
+from simian_army.core.plugins.discovery import CONFORMITY, pick
+from simian_army.core.util.values import Value, replace
 from simian_army.platforms.kubernetes.permissions import (
     PermissionNeeds,
     needs_of,

@@ -5,12 +5,12 @@ from __future__ import annotations
 from contextlib import suppress
 
 from simian_army.app.context import Context
-from simian_army.core.errors import SimianError
-from simian_army.core.events import AuditEvent, HeldFault, Phase
-from simian_army.core.fault_events import fault_of, run_of
-from simian_army.core.origin import was_injected_elsewhere
-from simian_army.core.payloads.faults import IntentData
-from simian_army.core.values import replace
+from simian_army.core.events.event import AuditEvent, HeldFault, Phase
+from simian_army.core.events.fault_events import fault_of, run_of
+from simian_army.core.events.origin import was_injected_elsewhere
+from simian_army.core.events.payloads.faults import IntentData
+from simian_army.core.util.errors import SimianError
+from simian_army.core.util.values import replace
 from simian_army.ledger.checked_ledger import CheckedLedger
 
 

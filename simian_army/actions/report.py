@@ -3,10 +3,10 @@
 from __future__ import annotations
 
 from simian_army.app.context import Context
-from simian_army.core.errors import UsageError
-from simian_army.core.events import AuditEvent, Phase
-from simian_army.core.printed_commands import simian
-from simian_army.core.text import suggest
+from simian_army.core.events.event import AuditEvent, Phase
+from simian_army.core.util.errors import UsageError
+from simian_army.core.util.printed_commands import simian
+from simian_army.core.util.text import suggest
 from simian_army.results.view_reader import RunViews
 
 

@@ -7,10 +7,10 @@ from collections.abc import Sequence
 from simian_army.agent.retest import plan_retest
 from simian_army.app.context import Context
 from simian_army.app.fleet import build_fleet
-from simian_army.core.events import Phase
-from simian_army.core.model import Decision
-from simian_army.core.values import Value, replace
-from simian_army.core.waivers import COOLDOWN, Waiver, waive_options
+from simian_army.core.events.event import Phase
+from simian_army.core.model.entities import Decision
+from simian_army.core.model.waivers import COOLDOWN, Waiver, waive_options
+from simian_army.core.util.values import Value, replace
 from simian_army.engine.check import check_fault
 from simian_army.engine.decisions.advice import Change, CommandBuilder, changes
 from simian_army.engine.decisions.guards import denials

@@ -20,17 +20,17 @@ from simian_army.app.build import build_app
 from simian_army.app.context import Context
 from simian_army.app.platforms import connect
 from simian_army.app.without_ledger import open_without_ledger
-from simian_army.core.approvals import deny_pending
-from simian_army.core.clock import wait_until
-from simian_army.core.errors import PlatformError, SimianError, UsageError
-from simian_army.core.events import ENDS, AuditEvent, Phase, target_name
-from simian_army.core.payloads.base import EventData
-from simian_army.core.payloads.faults import IntentData
-from simian_army.core.payloads.findings import FindingData
-from simian_army.core.payloads.fleet import RequestData, RevertResponseData
-from simian_army.core.payloads.runs import SkipData
-from simian_army.core.printed_commands import simian
-from simian_army.core.values import Value, replace
+from simian_army.core.events.approvals import deny_pending
+from simian_army.core.events.event import ENDS, AuditEvent, Phase, target_name
+from simian_army.core.events.payloads.base import EventData
+from simian_army.core.events.payloads.faults import IntentData
+from simian_army.core.events.payloads.findings import FindingData
+from simian_army.core.events.payloads.fleet import RequestData, RevertResponseData
+from simian_army.core.events.payloads.runs import SkipData
+from simian_army.core.util.clock import wait_until
+from simian_army.core.util.errors import PlatformError, SimianError, UsageError
+from simian_army.core.util.printed_commands import simian
+from simian_army.core.util.values import Value, replace
 from simian_army.recovery.ledger_warnings import UNREADABLE
 from simian_army.recovery.mark_scan import describe_unverified
 from simian_army.recovery.without_ledger import RevertedFault

@@ -14,8 +14,8 @@ from string import Template
 
 from simian_army.app.watchdog_process import run_watchdog
 from simian_army.config.load import LoadedConfig
-from simian_army.core.errors import UsageError
-from simian_army.core.values import Value
+from simian_army.core.util.errors import UsageError
+from simian_army.core.util.values import Value
 from simian_army.embedded.demo_cluster import demo_cluster
 from simian_army.embedded.demo_proxies import demo_proxies
 from simian_army.embedded.kube.objects import uid_of

@@ -9,10 +9,10 @@ from simian_army.actions.inject import find_obstacles
 from simian_army.app.context import open_context
 from simian_army.app.fleet import build_fleet
 from simian_army.config.load import LoadedConfig
-from simian_army.core.errors import SimianError, UsageError
-from simian_army.core.plugins import installed
-from simian_army.core.printed_commands import simian
-from simian_army.core.text import maybe_quoted, similar_faults
+from simian_army.core.plugins.discovery import installed
+from simian_army.core.util.errors import SimianError, UsageError
+from simian_army.core.util.printed_commands import simian
+from simian_army.core.util.text import maybe_quoted, similar_faults
 
 
 def check_fault_name(loaded: LoadedConfig, name: str) -> None:

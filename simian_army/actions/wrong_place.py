@@ -9,16 +9,16 @@ from typing import TYPE_CHECKING
 from simian_army.agent.config_in_force import find_leader
 from simian_army.app.context import open_context
 from simian_army.app.platforms import connect
-from simian_army.core.backends import Ledger
-from simian_army.core.errors import PlatformError, SimianError, WrongPlace
-from simian_army.core.events import AuditEvent, Phase
-from simian_army.core.fault_events import fault_of
-from simian_army.core.model import Fault
-from simian_army.core.origin import check_origin
-from simian_army.core.payloads.faults import EndData, IntentData
-from simian_army.core.printed_commands import simian
-from simian_army.core.protocols import Platform
-from simian_army.core.reasons import Code
+from simian_army.core.events.backends import Ledger
+from simian_army.core.events.event import AuditEvent, Phase
+from simian_army.core.events.fault_events import fault_of
+from simian_army.core.events.origin import check_origin
+from simian_army.core.events.payloads.faults import EndData, IntentData
+from simian_army.core.model.entities import Fault
+from simian_army.core.model.reasons import Code
+from simian_army.core.plugins.protocols import Platform
+from simian_army.core.util.errors import PlatformError, SimianError, WrongPlace
+from simian_army.core.util.printed_commands import simian
 
 if TYPE_CHECKING:
     from simian_army.config.load import LoadedConfig

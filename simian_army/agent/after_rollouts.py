@@ -16,10 +16,10 @@ from msgspec import Struct, field
 
 from simian_army.agent.awaited_runs import AwaitedRun, key_for, read_awaited_runs
 from simian_army.agent.revisions import ALWAYS, Revision, RevisionReader, name_revision
-from simian_army.core.errors import AlreadyThere, PlatformError
-from simian_army.core.log import warn
-from simian_army.core.payloads.base import AnyData
-from simian_army.core.reasons import Code
+from simian_army.core.events.payloads.base import AnyData
+from simian_army.core.model.reasons import Code
+from simian_army.core.util.errors import AlreadyThere, PlatformError
+from simian_army.core.util.log import warn
 from simian_army.engine.context import EngineContext
 from simian_army.results.record import FAULT_PHASES
 from simian_army.scheduler.fire_times import RolloutSchedule

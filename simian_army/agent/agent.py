@@ -28,19 +28,19 @@ from simian_army.agent.once_options import for_one_fault, with_shorter_hold
 from simian_army.agent.request_handler import POLL_INTERVAL, RequestHandler, RequestReader
 from simian_army.agent.resilience import monkey_for_test
 from simian_army.agent.search_ahead import SearchAhead
-from simian_army.core.errors import LedgerError, Refused, SimianError, UsageError
-from simian_army.core.events import AuditEvent, HeldFault, Phase, Run
-from simian_army.core.log import info
-from simian_army.core.model import Json
-from simian_army.core.payloads.base import EventData
-from simian_army.core.payloads.fleet import RequestData
-from simian_army.core.payloads.runs import FailureData, SkipData
-from simian_army.core.protocols import ConfiguredMonkey
-from simian_army.core.reasons import Code, Reason
-from simian_army.core.text import suggest
-from simian_army.core.threads import LEAVE, PeriodicTask, PeriodicWork, run_logged
-from simian_army.core.values import Value, replace
-from simian_army.core.versions import COMMAND, describe_mismatch
+from simian_army.core.events.event import AuditEvent, HeldFault, Phase, Run
+from simian_army.core.events.payloads.base import EventData
+from simian_army.core.events.payloads.fleet import RequestData
+from simian_army.core.events.payloads.runs import FailureData, SkipData
+from simian_army.core.model.entities import Json
+from simian_army.core.model.protocol_version import COMMAND, describe_mismatch
+from simian_army.core.model.reasons import Code, Reason
+from simian_army.core.plugins.protocols import ConfiguredMonkey
+from simian_army.core.util.errors import LedgerError, Refused, SimianError, UsageError
+from simian_army.core.util.log import info
+from simian_army.core.util.text import suggest
+from simian_army.core.util.threads import LEAVE, PeriodicTask, PeriodicWork, run_logged
+from simian_army.core.util.values import Value, replace
 from simian_army.engine.context import EngineContext
 from simian_army.engine.engine import Engine
 from simian_army.recovery.recovery import Recovery

@@ -10,14 +10,14 @@ from collections.abc import Collection, Sequence
 from datetime import datetime, timedelta
 from typing import Any, ClassVar, NamedTuple, Protocol
 
-from simian_army.core.backends import Ledger
-from simian_army.core.events import AuditEvent, Phase, Run
-from simian_army.core.model import Decision, Target
-from simian_army.core.payloads.runs import AnnouncedFaultRow, AnnouncedWorkloadRow, AnnouncementData
-from simian_army.core.protocols import Scene
-from simian_army.core.retest_requests import RequestedRetest
-from simian_army.core.targets import is_harmed
-from simian_army.core.values import Value
+from simian_army.core.events.backends import Ledger
+from simian_army.core.events.event import AuditEvent, Phase, Run
+from simian_army.core.events.payloads.runs import AnnouncedFaultRow, AnnouncedWorkloadRow, AnnouncementData
+from simian_army.core.model.entities import Decision, Target
+from simian_army.core.model.owner_retests import RequestedRetest
+from simian_army.core.model.targets import is_harmed
+from simian_army.core.plugins.protocols import Scene
+from simian_army.core.util.values import Value
 
 GUARD = "announced"
 """The name of the guard that denies unannounced faults."""

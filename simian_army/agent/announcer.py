@@ -28,16 +28,16 @@ from simian_army.agent.announcements import (
     group_or_id,
     to_event_data,
 )
-from simian_army.core.errors import PlatformError
-from simian_army.core.events import AuditEvent, Phase, Run
-from simian_army.core.model import Decision, Fault, Fix, Target
-from simian_army.core.payloads.runs import AnnouncementData
-from simian_army.core.protocols import Scene
-from simian_army.core.spare import spare_command, workload_of
-from simian_army.core.targets import OWNERS, is_harmed, owners_of
-from simian_army.core.text import join_first, span
-from simian_army.core.times import TimeForm, format_time
-from simian_army.core.values import Value, replace
+from simian_army.core.events.event import AuditEvent, Phase, Run
+from simian_army.core.events.payloads.runs import AnnouncementData
+from simian_army.core.model.entities import Decision, Fault, Fix, Target
+from simian_army.core.model.spared_days import spare_command, workload_of
+from simian_army.core.model.targets import OWNERS, is_harmed, owners_of
+from simian_army.core.plugins.protocols import Scene
+from simian_army.core.util.errors import PlatformError
+from simian_army.core.util.text import join_first, span
+from simian_army.core.util.times import TimeForm, format_time
+from simian_army.core.util.values import Value, replace
 from simian_army.engine.context import EngineContext
 from simian_army.engine.decisions.guards import Guards
 from simian_army.engine.model import FiredRun

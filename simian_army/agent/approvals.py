@@ -1,7 +1,7 @@
 """Inject pending faults once they are approved, or record why they were not injected.
 
 A pending fault is stored as a PENDING event in the ledger, so a monkey's survives a crash. That of `simian inject`
-is denied once its command is gone. `simian_army/core/approvals.py` describes where approvals are written.
+is denied once its command is gone. `simian_army/core/events/approvals.py` describes where approvals are written.
 """
 
 from __future__ import annotations
@@ -15,7 +15,7 @@ from msgspec import Struct, field
 
 from simian_army.agent.attended_runs import ABANDONED
 from simian_army.agent.temporary_monkeys import monkey_of_held_fault
-from simian_army.core.approvals import (
+from simian_army.core.events.approvals import (
     Approval,
     ApprovalObject,
     PendingApproval,
@@ -24,17 +24,17 @@ from simian_army.core.approvals import (
     read_approvers,
     still_pending,
 )
-from simian_army.core.denial_keys import explain
-from simian_army.core.errors import LedgerError, PlatformError
-from simian_army.core.events import Phase
-from simian_army.core.fault_events import decision_rows
-from simian_army.core.model import Decision, Halt
-from simian_army.core.payloads.faults import CheckedData
-from simian_army.core.payloads.fleet import HaltData, RequestData
-from simian_army.core.protocols import ConfiguredMonkey
-from simian_army.core.reasons import Code
-from simian_army.core.times import format_time
-from simian_army.core.values import replace
+from simian_army.core.events.event import Phase
+from simian_army.core.events.fault_events import decision_rows
+from simian_army.core.events.payloads.faults import CheckedData
+from simian_army.core.events.payloads.fleet import HaltData, RequestData
+from simian_army.core.model.denial_keys import explain
+from simian_army.core.model.entities import Decision, Halt
+from simian_army.core.model.reasons import Code
+from simian_army.core.plugins.protocols import ConfiguredMonkey
+from simian_army.core.util.errors import LedgerError, PlatformError
+from simian_army.core.util.times import format_time
+from simian_army.core.util.values import replace
 from simian_army.engine.check import find_unsettled
 from simian_army.engine.decisions.guards import denials
 from simian_army.engine.engine import Engine

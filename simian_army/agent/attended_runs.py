@@ -13,13 +13,13 @@ from contextlib import suppress
 from msgspec import Struct, field
 
 from simian_army.agent.client import INJECT
-from simian_army.core.errors import LedgerError
-from simian_army.core.events import AuditEvent, Phase
+from simian_army.core.events.event import AuditEvent, Phase
+from simian_army.core.events.ledger_outage import MAX_OUTAGE
+from simian_army.core.events.payloads.fleet import RequestData
+from simian_army.core.events.payloads.game_days import StepStartData
 from simian_army.core.fault_options import LONGEST_HOLD
-from simian_army.core.ledger_outage import MAX_OUTAGE
-from simian_army.core.payloads.fleet import RequestData
-from simian_army.core.payloads.game_days import StepStartData
-from simian_army.core.reasons import Code, Reason
+from simian_army.core.model.reasons import Code, Reason
+from simian_army.core.util.errors import LedgerError
 from simian_army.engine.engine import Engine
 from simian_army.engine.select import run_id
 

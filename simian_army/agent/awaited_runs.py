@@ -9,13 +9,13 @@ from __future__ import annotations
 from collections.abc import Sequence
 from datetime import datetime, timedelta
 
-from simian_army.core.backends import Ledger
-from simian_army.core.events import AuditEvent, EventFactory, Phase, Run
-from simian_army.core.model import Target
-from simian_army.core.payloads.findings import AwaitedRow, FindingData
-from simian_army.core.payloads.runs import SkipData
-from simian_army.core.reasons import Code
-from simian_army.core.values import Value, replace
+from simian_army.core.events.backends import Ledger
+from simian_army.core.events.event import AuditEvent, EventFactory, Phase, Run
+from simian_army.core.events.payloads.findings import AwaitedRow, FindingData
+from simian_army.core.events.payloads.runs import SkipData
+from simian_army.core.model.entities import Target
+from simian_army.core.model.reasons import Code
+from simian_army.core.util.values import Value, replace
 
 RULE = "after-rollout"
 """The rule name that identifies pending runs triggered by a rollout.

@@ -4,17 +4,17 @@ from __future__ import annotations
 
 from msgspec import Struct
 
-from simian_army.core.backends import Lease, Ledger
-from simian_army.core.clock import Clock, wait_until
-from simian_army.core.errors import AgentGone, SimianError, UsageError
-from simian_army.core.events import AuditEvent, EventFactory, Phase
-from simian_army.core.manual_pages import manual_page
-from simian_army.core.model import Json
-from simian_army.core.payloads.base import EventData
-from simian_army.core.payloads.fleet import RequestData
-from simian_army.core.printed_commands import simian
-from simian_army.core.values import Value, replace
-from simian_army.core.versions import PROTOCOL
+from simian_army.core.events.backends import Lease, Ledger
+from simian_army.core.events.event import AuditEvent, EventFactory, Phase
+from simian_army.core.events.payloads.base import EventData
+from simian_army.core.events.payloads.fleet import RequestData
+from simian_army.core.model.entities import Json
+from simian_army.core.model.protocol_version import PROTOCOL
+from simian_army.core.util.clock import Clock, wait_until
+from simian_army.core.util.errors import AgentGone, SimianError, UsageError
+from simian_army.core.util.manual_pages import manual_page
+from simian_army.core.util.printed_commands import simian
+from simian_army.core.util.values import Value, replace
 
 POLL_INTERVAL = 0.2  # seconds
 

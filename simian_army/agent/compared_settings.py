@@ -8,12 +8,12 @@ from __future__ import annotations
 
 from collections.abc import Sequence
 
-from simian_army.core.errors import UsageError
-from simian_army.core.events import AuditEvent
-from simian_army.core.model import Json
-from simian_army.core.payloads.fleet import RequestData
-from simian_army.core.text import join_first
-from simian_army.core.values import Value
+from simian_army.core.events.event import AuditEvent
+from simian_army.core.events.payloads.fleet import RequestData
+from simian_army.core.model.entities import Json
+from simian_army.core.util.errors import UsageError
+from simian_army.core.util.text import join_first
+from simian_army.core.util.values import Value
 
 
 class ComparedSettings(Value):

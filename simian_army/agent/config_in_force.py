@@ -14,16 +14,16 @@ from typing import TYPE_CHECKING, Any
 
 from simian_army.agent.client import AgentClient
 from simian_army.agent.compared_settings import ComparedSettings, other_settings
-from simian_army.core.backends import Lease, Spool
-from simian_army.core.clock import Clock, wait_until
-from simian_army.core.errors import Refused, SimianError, UsageError
-from simian_army.core.events import EventFactory, Phase
-from simian_army.core.log import warn
-from simian_army.core.payloads.fleet import ConfigData
-from simian_army.core.text import join_first
-from simian_army.core.times import TimeForm, format_time
-from simian_army.core.values import Value
-from simian_army.core.versions import COMMAND, PROTOCOL, describe_mismatch
+from simian_army.core.events.backends import Lease, Spool
+from simian_army.core.events.event import EventFactory, Phase
+from simian_army.core.events.payloads.fleet import ConfigData
+from simian_army.core.model.protocol_version import COMMAND, PROTOCOL, describe_mismatch
+from simian_army.core.util.clock import Clock, wait_until
+from simian_army.core.util.errors import Refused, SimianError, UsageError
+from simian_army.core.util.log import warn
+from simian_army.core.util.text import join_first
+from simian_army.core.util.times import TimeForm, format_time
+from simian_army.core.util.values import Value
 from simian_army.engine.outbox import Outbox
 
 if TYPE_CHECKING:
@@ -98,7 +98,7 @@ class ConfigInForce(Value):
     - ``different``: the keys whose values differ. Only keys that affect fault injection are compared.
     - ``refused``: why the agent rejected a newer version of its file; empty if it uses the latest version.
     - ``decided``: when the agent last loaded or rejected a version.
-    - ``protocol``: the agent's protocol number (see ``core/versions.py``).
+    - ``protocol``: the agent's protocol number (see ``core/model/protocol_version.py``).
     """
 
     file: str

@@ -9,14 +9,14 @@ from datetime import datetime
 from msgspec import Struct, field
 
 from simian_army.agent.retest_queue import RetestQueue
-from simian_army.core.errors import PlatformError
-from simian_army.core.events import AuditEvent, Phase, Run
-from simian_army.core.log import warn
-from simian_army.core.model import Selector, Target
-from simian_army.core.payloads.results import AnalysisData, CauseRow
-from simian_army.core.severity import is_bad_outcome
-from simian_army.core.subjects import is_other_cluster
-from simian_army.core.targets import group_as_target
+from simian_army.core.events.event import AuditEvent, Phase, Run
+from simian_army.core.events.payloads.results import AnalysisData, CauseRow
+from simian_army.core.events.severity import is_bad_outcome
+from simian_army.core.model.entities import Selector, Target
+from simian_army.core.model.targets import group_as_target
+from simian_army.core.model.tested_workloads import is_other_cluster
+from simian_army.core.util.errors import PlatformError
+from simian_army.core.util.log import warn
 from simian_army.engine.context import EngineContext
 from simian_army.ledger.ledger import SqlLedger
 from simian_army.platforms.kubernetes.kinds import KINDS, PLATFORM

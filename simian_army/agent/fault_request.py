@@ -7,20 +7,20 @@ from datetime import timedelta
 
 from msgspec import field
 
-from simian_army.core.errors import UsageError
-from simian_army.core.events import BY_INJECT
+from simian_army.core.events.event import BY_INJECT
+from simian_army.core.events.payloads.fleet import RequestData
 from simian_army.core.fault_options import LONGEST_HOLD, FaultOptions
-from simian_army.core.model import Json
-from simian_army.core.operators import parameter_refusal
-from simian_army.core.params import admin_params, declared_params, find_admin_values
-from simian_army.core.payloads.fleet import RequestData
-from simian_army.core.plugins import pick
-from simian_army.core.printed_commands import simian
-from simian_army.core.proxy_faults import PROXY_POD_FAULTS
-from simian_army.core.remote_user import is_restricted_session
-from simian_army.core.text import span
-from simian_army.core.values import Value
-from simian_army.core.waivers import Waiver
+from simian_army.core.model.entities import Json
+from simian_army.core.model.params import admin_params, declared_params, find_admin_values
+from simian_army.core.model.proxy_faults import PROXY_POD_FAULTS
+from simian_army.core.model.restricted_operators import parameter_refusal
+from simian_army.core.model.waivers import Waiver
+from simian_army.core.plugins.discovery import pick
+from simian_army.core.util.errors import UsageError
+from simian_army.core.util.printed_commands import simian
+from simian_army.core.util.remote_user import is_restricted_session
+from simian_army.core.util.text import span
+from simian_army.core.util.values import Value
 
 
 class FaultRequest(Value):

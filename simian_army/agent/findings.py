@@ -9,16 +9,16 @@ from collections.abc import Iterable, Iterator, Sequence
 from datetime import datetime, timedelta
 from typing import TYPE_CHECKING
 
-from simian_army.core.backends import Ledger
-from simian_army.core.errors import SimianError
-from simian_army.core.events import AuditEvent, EventFactory, Phase, Run
-from simian_army.core.log import warn
-from simian_army.core.model import Finding
-from simian_army.core.payloads.findings import ChangeData, FindingData
-from simian_army.core.payloads.runs import RunData
-from simian_army.core.targets import owners_of
-from simian_army.core.text import join_first
-from simian_army.core.values import Value
+from simian_army.core.events.backends import Ledger
+from simian_army.core.events.event import AuditEvent, EventFactory, Phase, Run
+from simian_army.core.events.payloads.findings import ChangeData, FindingData
+from simian_army.core.events.payloads.runs import RunData
+from simian_army.core.model.entities import Finding
+from simian_army.core.model.targets import owners_of
+from simian_army.core.util.errors import SimianError
+from simian_army.core.util.log import warn
+from simian_army.core.util.text import join_first
+from simian_army.core.util.values import Value
 from simian_army.engine.model import FiredRun
 
 if TYPE_CHECKING:

@@ -6,16 +6,16 @@ import json
 from collections.abc import Iterator, Mapping, Sequence
 from typing import Any, Protocol, cast
 
-from simian_army.core.errors import Refused, SimianError
-from simian_army.core.events import AuditEvent, HeldFault, Phase, Run
-from simian_army.core.fault_events import fault_of
-from simian_army.core.kubernetes.fields import at
-from simian_army.core.model import Evidence, Fault, Mark
-from simian_army.core.origin import check_origin
-from simian_army.core.payloads.faults import EndData, IntentData
-from simian_army.core.printed_commands import simian
-from simian_army.core.protocols import FaultKind, Platform
-from simian_army.core.values import Value, replace
+from simian_army.core.events.event import AuditEvent, HeldFault, Phase, Run
+from simian_army.core.events.fault_events import fault_of
+from simian_army.core.events.origin import check_origin
+from simian_army.core.events.payloads.faults import EndData, IntentData
+from simian_army.core.model.entities import Evidence, Fault, Mark
+from simian_army.core.model.kubernetes.fields import at
+from simian_army.core.plugins.protocols import FaultKind, Platform
+from simian_army.core.util.errors import Refused, SimianError
+from simian_army.core.util.printed_commands import simian
+from simian_army.core.util.values import Value, replace
 from simian_army.engine.hold import FaultHolder
 
 

@@ -8,10 +8,10 @@ from typing import Any
 
 from msgspec import field, structs
 
-from simian_army.core.by_hand import BY_STEP
-from simian_army.core.measure_options import MeasureOptions
-from simian_army.core.model import Json
-from simian_army.core.values import Value, replace
+from simian_army.core.model.entities import Json
+from simian_army.core.model.measure_options import MeasureOptions
+from simian_army.core.plugins.by_hand import BY_STEP
+from simian_army.core.util.values import Value, replace
 from simian_army.results.model import INJECTED
 
 

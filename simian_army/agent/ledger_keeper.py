@@ -8,13 +8,13 @@ from contextlib import suppress
 
 from msgspec import Struct, field
 
-from simian_army.core.backends import HaltSwitch
-from simian_army.core.errors import LedgerError, UsageError
-from simian_army.core.events import EventFactory, Phase
-from simian_army.core.key_ids import key_id
-from simian_army.core.manual_pages import manual_page
-from simian_army.core.payloads.fleet import HaltData, RotationData
-from simian_army.core.text import counted
+from simian_army.core.events.backends import HaltSwitch
+from simian_army.core.events.event import EventFactory, Phase
+from simian_army.core.events.payloads.fleet import HaltData, RotationData
+from simian_army.core.util.errors import LedgerError, UsageError
+from simian_army.core.util.key_ids import key_id
+from simian_army.core.util.manual_pages import manual_page
+from simian_army.core.util.text import counted
 from simian_army.ledger.head import Head
 from simian_army.ledger.ledger import SqlLedger
 from simian_army.ledger.lost_rows import HALT_KEY

@@ -6,13 +6,13 @@ from collections.abc import Iterable, Mapping, Sequence
 from datetime import timedelta
 from random import Random
 
-from simian_army.core.errors import UsageError
 from simian_army.core.fault_options import FaultKinds, FaultOptions
-from simian_army.core.model import Fault, Finding, Needs, Pace, Target
-from simian_army.core.optional_methods import group_pace_of
-from simian_army.core.protocols import ConfiguredMonkey, FaultKind, Monkey
-from simian_army.core.text import span, suggest
-from simian_army.core.values import Value, replace
+from simian_army.core.model.entities import Fault, Finding, Needs, Pace, Target
+from simian_army.core.plugins.optional_methods import group_pace_of
+from simian_army.core.plugins.protocols import ConfiguredMonkey, FaultKind, Monkey
+from simian_army.core.util.errors import UsageError
+from simian_army.core.util.text import span, suggest
+from simian_army.core.util.values import Value, replace
 
 
 def for_one_fault(monkey: ConfiguredMonkey, fault: str, kinds: Mapping[str, FaultKind]) -> ConfiguredMonkey:

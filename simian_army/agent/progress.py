@@ -2,8 +2,8 @@
 
 from __future__ import annotations
 
-from simian_army.core.model import Json
-from simian_army.core.values import Value
+from simian_army.core.model.entities import Json
+from simian_army.core.util.values import Value
 from simian_army.platforms.kubernetes.facts import WANTED, at, has_unknown_strategy
 from simian_army.platforms.kubernetes.health import motion
 

@@ -15,16 +15,16 @@ from datetime import datetime, timedelta
 from msgspec import Struct
 
 from simian_army.agent.force_close import ForceClose
-from simian_army.core.backends import Ledger
-from simian_army.core.errors import LedgerError, PluginError, Refused, SimianError, UsageError
-from simian_army.core.events import AuditEvent, Phase, Run
-from simian_army.core.payloads.base import EventData
-from simian_army.core.payloads.fleet import HeldRow, RequestData, RevertResponseData
-from simian_army.core.payloads.runs import SkipData
-from simian_army.core.reasons import Code, Reason
-from simian_army.core.run_requests import ACKNOWLEDGE, is_request_note, request_note
-from simian_army.core.threads import PeriodicTask
-from simian_army.core.values import Value
+from simian_army.core.events.backends import Ledger
+from simian_army.core.events.event import AuditEvent, Phase, Run
+from simian_army.core.events.payloads.base import EventData
+from simian_army.core.events.payloads.fleet import HeldRow, RequestData, RevertResponseData
+from simian_army.core.events.payloads.runs import SkipData
+from simian_army.core.events.request_notes import ACKNOWLEDGE, is_request_note, request_note
+from simian_army.core.model.reasons import Code, Reason
+from simian_army.core.util.errors import LedgerError, PluginError, Refused, SimianError, UsageError
+from simian_army.core.util.threads import PeriodicTask
+from simian_army.core.util.values import Value
 from simian_army.recovery.recovery import Recovery
 from simian_army.results.record import reverted_by
 

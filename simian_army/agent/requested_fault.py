@@ -7,14 +7,14 @@ from typing import TYPE_CHECKING, cast
 
 from simian_army.agent.fault_request import FaultRequest
 from simian_army.agent.temporary_monkeys import monkey_for_injection
-from simian_army.core.errors import Forbidden
-from simian_army.core.model import Selector
-from simian_army.core.printed_commands import how_to_grant
-from simian_army.core.protocols import ConfiguredMonkey
-from simian_army.core.reasons import Reason
-from simian_army.core.targets import is_called
-from simian_army.core.threads import in_background
-from simian_army.core.values import replace
+from simian_army.core.model.entities import Selector
+from simian_army.core.model.reasons import Reason
+from simian_army.core.model.targets import is_called
+from simian_army.core.plugins.protocols import ConfiguredMonkey
+from simian_army.core.util.errors import Forbidden
+from simian_army.core.util.printed_commands import how_to_grant
+from simian_army.core.util.threads import in_background
+from simian_army.core.util.values import replace
 from simian_army.engine.confinement import search_around
 from simian_army.engine.context import EngineContext
 from simian_army.scheduler.monkeys import Monkeys

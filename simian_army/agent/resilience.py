@@ -4,12 +4,12 @@ from __future__ import annotations
 
 from datetime import timedelta
 
-from simian_army.core.errors import UsageError
 from simian_army.core.fault_options import FaultKinds
-from simian_army.core.model import NOTHING, Json, Selector
-from simian_army.core.namespaced_names import confining_namespace
-from simian_army.core.protocols import ConfiguredMonkey
-from simian_army.core.resilience.names import RESILIENCE, TEST_POD
+from simian_army.core.model.entities import NOTHING, Json, Selector
+from simian_army.core.model.namespaced_names import confining_namespace
+from simian_army.core.model.resilience.names import RESILIENCE, TEST_POD
+from simian_army.core.plugins.protocols import ConfiguredMonkey
+from simian_army.core.util.errors import UsageError
 from simian_army.monkeys.resilience.monkey import ResilienceMonkey
 
 BY_COMMAND = "simian test"

@@ -11,25 +11,25 @@ from typing import ClassVar
 
 from simian_army.agent.once_options import for_one_fault, with_shorter_hold
 from simian_army.agent.temporary_monkeys import monkey_of_held_fault, usual_measures
-from simian_army.core.backends import Ledger
-from simian_army.core.by_hand import BY_STEP
-from simian_army.core.errors import Refused, UsageError
-from simian_army.core.events import BY_INJECT, Phase
-from simian_army.core.kubernetes.pods import members_of
-from simian_army.core.measure_options import MeasureOptions
-from simian_army.core.model import Fault, Needs, Selector, Target
-from simian_army.core.operators import for_administrators
-from simian_army.core.params import find_admin_values
-from simian_army.core.payloads.faults import IntentData
-from simian_army.core.payloads.results import OutcomeData, SteadyStateData
-from simian_army.core.plugins import pick
-from simian_army.core.printed_commands import simian
-from simian_army.core.probe_limits import ProbeLimits
-from simian_army.core.protocols import ConfiguredMonkey
-from simian_army.core.retests import EarlierFailure
-from simian_army.core.subjects import is_other_cluster
-from simian_army.core.targets import places_of
-from simian_army.core.values import Value, replace
+from simian_army.core.events.backends import Ledger
+from simian_army.core.events.event import BY_INJECT, Phase
+from simian_army.core.events.payloads.faults import IntentData
+from simian_army.core.events.payloads.results import OutcomeData, SteadyStateData
+from simian_army.core.evidence.probe_limits import ProbeLimits
+from simian_army.core.evidence.retests import EarlierFailure
+from simian_army.core.model.entities import Fault, Needs, Selector, Target
+from simian_army.core.model.kubernetes.pods import members_of
+from simian_army.core.model.measure_options import MeasureOptions
+from simian_army.core.model.params import find_admin_values
+from simian_army.core.model.restricted_operators import for_administrators
+from simian_army.core.model.targets import places_of
+from simian_army.core.model.tested_workloads import is_other_cluster
+from simian_army.core.plugins.by_hand import BY_STEP
+from simian_army.core.plugins.discovery import pick
+from simian_army.core.plugins.protocols import ConfiguredMonkey
+from simian_army.core.util.errors import Refused, UsageError
+from simian_army.core.util.printed_commands import simian
+from simian_army.core.util.values import Value, replace
 from simian_army.engine.check import find_reach
 from simian_army.engine.context import EngineContext
 from simian_army.engine.evidence.earlier_failures import read_fault

@@ -10,15 +10,15 @@ from msgspec import Struct, field
 
 from simian_army.agent.announcements import Announcement, announced_runs
 from simian_army.agent.retest import PlannedRetest, plan_retest
-from simian_army.core.errors import PlatformError, Refused, UsageError
-from simian_army.core.events import NO_RUN, Phase
-from simian_army.core.model import Decision, Fault
-from simian_army.core.payloads.faults import IntentData
-from simian_army.core.payloads.runs import RunData
-from simian_army.core.protocols import ConfiguredMonkey
-from simian_army.core.retest_requests import RequestedRetest
-from simian_army.core.threads import in_background
-from simian_army.core.values import replace
+from simian_army.core.events.event import NO_RUN, Phase
+from simian_army.core.events.payloads.faults import IntentData
+from simian_army.core.events.payloads.runs import RunData
+from simian_army.core.model.entities import Decision, Fault
+from simian_army.core.model.owner_retests import RequestedRetest
+from simian_army.core.plugins.protocols import ConfiguredMonkey
+from simian_army.core.util.errors import PlatformError, Refused, UsageError
+from simian_army.core.util.threads import in_background
+from simian_army.core.util.values import replace
 from simian_army.engine.check import check_fault, find_unsettled
 from simian_army.engine.context import EngineContext
 from simian_army.engine.decisions.guards import denials

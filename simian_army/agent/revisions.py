@@ -12,11 +12,11 @@ from typing import Any
 from msgspec import Struct, field
 
 from simian_army.agent.progress import Progress, argo_progress, progress_of
-from simian_army.core.errors import Forbidden, PlatformError
-from simian_army.core.log import warn
-from simian_army.core.model import Json, Selector, Target
-from simian_army.core.subjects import IMAGES
-from simian_army.core.values import Value, replace
+from simian_army.core.model.entities import Json, Selector, Target
+from simian_army.core.model.tested_workloads import IMAGES
+from simian_army.core.util.errors import Forbidden, PlatformError
+from simian_army.core.util.log import warn
+from simian_army.core.util.values import Value, replace
 from simian_army.platforms.kubernetes.facts import ANNOTATIONS, at, images_of
 from simian_army.platforms.kubernetes.kinds import ARGO_ROLLOUT, find_kind
 from simian_army.platforms.kubernetes.platform import Kubernetes

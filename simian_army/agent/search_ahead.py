@@ -13,16 +13,16 @@ from typing import TYPE_CHECKING, cast
 
 from msgspec import Struct, field
 
-from simian_army.core.clock import Clock
-from simian_army.core.errors import SimianError
-from simian_army.core.threads import in_background
-from simian_army.core.values import Value, replace
+from simian_army.core.util.clock import Clock
+from simian_army.core.util.errors import SimianError
+from simian_army.core.util.threads import in_background
+from simian_army.core.util.values import Value, replace
 from simian_army.engine.find import FoundCandidates, find_candidates
 from simian_army.forecast.one_run import FrozenClock
 from simian_army.platforms.kubernetes.watch import LEAST_LEAD, CopiedLists, Copies
 
 if TYPE_CHECKING:
-    from simian_army.core.protocols import ConfiguredMonkey
+    from simian_army.core.plugins.protocols import ConfiguredMonkey
     from simian_army.engine.context import EngineContext
     from simian_army.platforms.kubernetes.platform import Kubernetes
 

@@ -7,15 +7,15 @@ from typing import TYPE_CHECKING
 
 from simian_army.agent.game_day_steps import Step, step_of
 from simian_army.agent.resilience import BY_COMMAND, monkey_for_test
-from simian_army.core.by_hand import BY_STEP
-from simian_army.core.errors import UsageError
-from simian_army.core.events import BY_INJECT
+from simian_army.core.events.event import BY_INJECT
 from simian_army.core.fault_options import FaultOptions
-from simian_army.core.measure_options import MeasureOptions
-from simian_army.core.model import Json, Selector
-from simian_army.core.plugins import pick, runs_tests
-from simian_army.core.protocols import ConfiguredMonkey
-from simian_army.core.values import replace
+from simian_army.core.model.entities import Json, Selector
+from simian_army.core.model.measure_options import MeasureOptions
+from simian_army.core.plugins.by_hand import BY_STEP
+from simian_army.core.plugins.discovery import pick, runs_tests
+from simian_army.core.plugins.protocols import ConfiguredMonkey
+from simian_army.core.util.errors import UsageError
+from simian_army.core.util.values import replace
 from simian_army.results.model import REFUSED
 from simian_army.scheduler.monkeys import Monkeys
 

@@ -2,9 +2,9 @@
 
 from __future__ import annotations
 
-from simian_army.core.errors import Refused
-from simian_army.core.remote_user import remote_user
-from simian_army.core.text import one_line
+from simian_army.core.util.errors import Refused
+from simian_army.core.util.remote_user import remote_user
+from simian_army.core.util.text import one_line
 
 LONGEST_NAME = 40  # characters
 

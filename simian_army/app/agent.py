@@ -19,7 +19,7 @@ from simian_army.app.cluster import kubernetes_of
 from simian_army.app.retests import failure_watcher
 from simian_army.config.compared_settings import compared_settings
 from simian_army.config.schema import Settings
-from simian_army.core.values import replace
+from simian_army.core.util.values import replace
 from simian_army.scheduler.monkeys import Monkeys
 from simian_army.scheduler.trigger import Callbacks, MonkeyScheduler
 

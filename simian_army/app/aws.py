@@ -8,7 +8,7 @@ from typing import TYPE_CHECKING, cast
 
 from simian_army.app.context import fleet_key
 from simian_army.config.plugin_checks import markable_kinds
-from simian_army.core.values import replace
+from simian_army.core.util.values import replace
 from simian_army.embedded.aws import REGION
 from simian_army.judge.metrics.cloudwatch import CloudWatchMetrics, metric_named
 from simian_army.platforms.aws.cloudwatch import AlarmReader, Metric, MetricReader
@@ -24,9 +24,9 @@ if TYPE_CHECKING:
     from simian_army.config.load import LoadedConfig
     from simian_army.config.probes import ProbeSection
     from simian_army.config.steady_state import SteadyStateSection
-    from simian_army.core.clock import Clock
-    from simian_army.core.model import Target
-    from simian_army.core.protocols import Platform
+    from simian_army.core.model.entities import Target
+    from simian_army.core.plugins.protocols import Platform
+    from simian_army.core.util.clock import Clock
     from simian_army.safety.probes.probe import Probe
 
 

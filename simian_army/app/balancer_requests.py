@@ -7,14 +7,14 @@ from functools import partial
 from typing import cast
 
 from simian_army.app.fleet import Fleet
-from simian_army.core.errors import PlatformError
-from simian_army.core.events import Run
+from simian_army.core.events.event import Run
+from simian_army.core.evidence.real_work import UserRequests
 from simian_army.core.fault_options import FaultKinds
-from simian_army.core.log import warn
-from simian_army.core.model import Fault
-from simian_army.core.ports.aws import PERIOD
-from simian_army.core.real_work import UserRequests
-from simian_army.core.values import Value, replace
+from simian_army.core.model.entities import Fault
+from simian_army.core.plugins.ports.aws import PERIOD
+from simian_army.core.util.errors import PlatformError
+from simian_army.core.util.log import warn
+from simian_army.core.util.values import Value, replace
 from simian_army.counters.balancer import BalancerReader, Minute, allowance_for_dead_target
 from simian_army.counters.samples import Period
 from simian_army.engine.evidence.real_work import Plan, Reading

@@ -11,9 +11,9 @@ from msgspec import field
 
 from simian_army.app.context import local_ledger_path
 from simian_army.config.blackouts import BlackoutSection, shown
-from simian_army.core.files import beside
-from simian_army.core.values import Value, replace
-from simian_army.core.waivers import HOURS, hours_waived_at
+from simian_army.core.model.waivers import HOURS, hours_waived_at
+from simian_army.core.util.files import beside
+from simian_army.core.util.values import Value, replace
 from simian_army.safety.blackout import BlackoutGuard
 from simian_army.scheduler.calendars.blackout_windows import (
     BlackoutTimes,
@@ -25,7 +25,7 @@ from simian_army.scheduler.calendars.feed import ANSWER_TIMEOUT, CalendarCopy, C
 
 if TYPE_CHECKING:
     from simian_army.config.load import LoadedConfig
-    from simian_army.core.clock import Clock
+    from simian_army.core.util.clock import Clock
 
 
 def blackout_guard(loaded: LoadedConfig, clock: Clock) -> BlackoutGuard:

@@ -16,11 +16,11 @@ from simian_army.app.context import Context
 from simian_army.app.fleet import Fleet, build_fleet
 from simian_army.app.kubernetes_events import kubernetes_events
 from simian_army.app.watchdog import watchdog_client
-from simian_army.core.errors import LedgerError
-from simian_army.core.events import BY_INJECT
-from simian_army.core.model import Fault, Health, Target
-from simian_army.core.optional_methods import survey_of
-from simian_army.core.protocols import ConfiguredMonkey, Platform
+from simian_army.core.events.event import BY_INJECT
+from simian_army.core.model.entities import Fault, Health, Target
+from simian_army.core.plugins.optional_methods import survey_of
+from simian_army.core.plugins.protocols import ConfiguredMonkey, Platform
+from simian_army.core.util.errors import LedgerError
 from simian_army.engine.context import CheckContext
 from simian_army.engine.early_end import has_opted_in, objection_to
 from simian_army.engine.engine import Engine
@@ -41,9 +41,9 @@ from simian_army.results.analyses import unblock_closed
 from simian_army.results.closures import retested_runs
 
 if TYPE_CHECKING:
-    from simian_army.core.events import AuditEvent, Listener, Run
-    from simian_army.core.kubernetes.pods import PodSource, PodState
-    from simian_army.core.reasons import Reason
+    from simian_army.core.events.event import AuditEvent, Listener, Run
+    from simian_army.core.model.kubernetes.pods import PodSource, PodState
+    from simian_army.core.model.reasons import Reason
     from simian_army.engine.evidence.real_work import RealWorkWatch
     from simian_army.measuring.request_stream import RequestSource
     from simian_army.platforms.kubernetes.platform import Kubernetes

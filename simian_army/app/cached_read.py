@@ -9,8 +9,8 @@ from concurrent.futures import Future, wait
 
 from msgspec import Struct, field
 
-from simian_army.core.clock import Clock
-from simian_army.core.threads import LEAVE, in_background
+from simian_army.core.util.clock import Clock
+from simian_army.core.util.threads import LEAVE, in_background
 
 RETRY = 5.0
 """Seconds between a failed or partial read and the next. Without a pause, an open page would read continuously."""

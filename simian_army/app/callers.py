@@ -6,11 +6,11 @@ from collections.abc import Iterator
 
 from simian_army.agent.temporary_monkeys import monkey_of_held_fault
 from simian_army.app.fleet import Fleet
-from simian_army.core.events import Run
-from simian_army.core.kubernetes.pods import PodSource
-from simian_army.core.model import Fault, Target
-from simian_army.core.reasons import Code, Reason
-from simian_army.core.values import replace
+from simian_army.core.events.event import Run
+from simian_army.core.model.entities import Fault, Target
+from simian_army.core.model.kubernetes.pods import PodSource
+from simian_army.core.model.reasons import Code, Reason
+from simian_army.core.util.values import replace
 from simian_army.engine.check import allows_fault
 from simian_army.engine.evidence.pod_watch import find_callers
 from simian_army.measuring.partial_outage import HANG

@@ -6,9 +6,9 @@ from collections.abc import Mapping
 from typing import TYPE_CHECKING, cast
 
 from simian_army.config.plugin_checks import configured_faults, markable_kinds
-from simian_army.core.errors import UsageError
-from simian_army.core.packets import InjectorSettings
-from simian_army.core.ports.kubernetes import ProxyPodSettings
+from simian_army.core.evidence.packets import InjectorSettings
+from simian_army.core.plugins.ports.kubernetes import ProxyPodSettings
+from simian_army.core.util.errors import UsageError
 from simian_army.platforms.kubernetes.permissions import needs_of
 from simian_army.platforms.kubernetes.settings import (
     IN_CLUSTER,
@@ -22,7 +22,7 @@ from simian_army.platforms.kubernetes.settings import (
 if TYPE_CHECKING:
     from simian_army.config.load import LoadedConfig
     from simian_army.config.schema import Settings
-    from simian_army.core.protocols import Platform
+    from simian_army.core.plugins.protocols import Platform
     from simian_army.platforms.kubernetes.platform import Kubernetes
 
 KUBERNETES = "kubernetes"

@@ -19,15 +19,15 @@ from simian_army.app.day_locks import DayLocks
 from simian_army.app.lease import LeasePlace, day_locks_of, lease_of
 from simian_army.config.compared_settings import compared_settings
 from simian_army.config.plugin_checks import check_use
-from simian_army.core.backends import Lease
-from simian_army.core.clock import Clock, SystemClock
-from simian_army.core.errors import LedgerError, Mistake, NoLedger, SimianError
-from simian_army.core.events import EventFactory, Listener
-from simian_army.core.files import beside
-from simian_army.core.printed_commands import CONTEXT, EMBEDDED, Destination, set_destination, simian
-from simian_army.core.remote_user import remote_user
-from simian_army.core.values import Value, replace
-from simian_army.core.waivers import Waiver, new_waiver
+from simian_army.core.events.backends import Lease
+from simian_army.core.events.event import EventFactory, Listener
+from simian_army.core.model.waivers import Waiver, new_waiver
+from simian_army.core.util.clock import Clock, SystemClock
+from simian_army.core.util.errors import LedgerError, Mistake, NoLedger, SimianError
+from simian_army.core.util.files import beside
+from simian_army.core.util.printed_commands import CONTEXT, EMBEDDED, Destination, set_destination, simian
+from simian_army.core.util.remote_user import remote_user
+from simian_army.core.util.values import Value, replace
 from simian_army.ledger.ledger import SqlLedger
 from simian_army.ledger.schema import is_up_to_date
 from simian_army.ledger.spool import FileSpool

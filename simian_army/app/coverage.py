@@ -16,12 +16,12 @@ from simian_army.app.workloads import (
     search_cluster,
     search_operators_pods,
 )
-from simian_army.core.errors import PlatformError
-from simian_army.core.model import Target
-from simian_army.core.subjects import IMAGES, REVISION
-from simian_army.core.targets import group_label
-from simian_army.core.threads import in_background
-from simian_army.core.values import replace
+from simian_army.core.model.entities import Target
+from simian_army.core.model.targets import group_label
+from simian_army.core.model.tested_workloads import IMAGES, REVISION
+from simian_army.core.util.errors import PlatformError
+from simian_army.core.util.threads import in_background
+from simian_army.core.util.values import replace
 from simian_army.engine.conformity.findings import KUBERNETES
 from simian_army.engine.conformity.pod_monkeys import ReplicaBudget, is_opted_in
 from simian_army.forecast.coverage import CoverageTable, configured_faults

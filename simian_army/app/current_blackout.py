@@ -8,10 +8,10 @@ from typing import Any
 
 from simian_army.app.context import Context
 from simian_army.app.monkeys import blackouts_of, next_runs
-from simian_army.core.errors import CalendarError
-from simian_army.core.text import join_first
-from simian_army.core.times import TimeForm, format_time
-from simian_army.core.values import Value
+from simian_army.core.util.errors import CalendarError
+from simian_army.core.util.text import join_first
+from simian_army.core.util.times import TimeForm, format_time
+from simian_army.core.util.values import Value
 from simian_army.scheduler.calendars.blackout_windows import BlackoutWindow, any_covers, covering_windows, free_from_all
 
 

@@ -15,13 +15,13 @@ from typing import TYPE_CHECKING
 
 from simian_army.agent.leader.file import FileLeaseStore
 from simian_army.agent.leader.lease import LeaseStore
-from simian_army.core.clock import Clock
-from simian_army.core.errors import LedgerError
-from simian_army.core.files import beside
-from simian_army.core.payloads.fleet import RequestData
-from simian_army.core.payloads.game_days import DayStartData
-from simian_army.core.threads import PeriodicTask
-from simian_army.core.values import Value
+from simian_army.core.events.payloads.fleet import RequestData
+from simian_army.core.events.payloads.game_days import DayStartData
+from simian_army.core.util.clock import Clock
+from simian_army.core.util.errors import LedgerError
+from simian_army.core.util.files import beside
+from simian_army.core.util.threads import PeriodicTask
+from simian_army.core.util.values import Value
 
 if TYPE_CHECKING:
     from simian_army.results.game_day_progress import GameDayProgress

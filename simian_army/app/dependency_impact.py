@@ -12,12 +12,12 @@ from simian_army.app.fleet import Fleet
 from simian_army.app.resilience.self_reports import is_in_ledger, self_report_of, why_expired
 from simian_army.app.resilience.weaknesses import reassess
 from simian_army.app.workloads import dependencies_in_annotations, search_cluster
-from simian_army.core.errors import Forbidden, UsageError
-from simian_army.core.model import Json, Target
-from simian_army.core.targets import owners_of
-from simian_army.core.text import quoted, suggest
-from simian_army.core.times import TimeForm, format_time
-from simian_army.core.values import Value, replace
+from simian_army.core.model.entities import Json, Target
+from simian_army.core.model.targets import owners_of
+from simian_army.core.util.errors import Forbidden, UsageError
+from simian_army.core.util.text import quoted, suggest
+from simian_army.core.util.times import TimeForm, format_time
+from simian_army.core.util.values import Value, replace
 from simian_army.engine.conformity.pod_monkeys import pod_of
 from simian_army.platforms.kubernetes.callers import CallerSearch
 from simian_army.platforms.kubernetes.kinds import PLATFORM

@@ -10,15 +10,15 @@ from simian_army.app.cluster import kubernetes_of
 from simian_army.app.context import Context
 from simian_army.app.halt_sources import CLUSTER_TIMEOUT
 from simian_army.app.platforms import connect
-from simian_army.core.errors import Forbidden, SimianError, WrongPlace
-from simian_army.core.events import Phase, owners_by_workload
-from simian_army.core.model import Selector, Target
-from simian_army.core.patterns import Scopes
-from simian_army.core.printed_commands import simian
-from simian_army.core.protocols import Platform
-from simian_army.core.targets import WORKLOAD_KINDS, group_as_target, owners_of
-from simian_army.core.threads import in_background
-from simian_army.core.values import Value
+from simian_army.core.events.event import Phase, owners_by_workload
+from simian_army.core.model.entities import Selector, Target
+from simian_army.core.model.targets import WORKLOAD_KINDS, group_as_target, owners_of
+from simian_army.core.plugins.protocols import Platform
+from simian_army.core.util.errors import Forbidden, SimianError, WrongPlace
+from simian_army.core.util.patterns import Scopes
+from simian_army.core.util.printed_commands import simian
+from simian_army.core.util.threads import in_background
+from simian_army.core.util.values import Value
 from simian_army.results.explanation import Advice, Explanation
 from simian_army.results.failures import WorkloadFailure, read_failures
 from simian_army.results.fleet_summary import FailureRow

@@ -24,12 +24,12 @@ from simian_army.app.halt_sources import halt_reader
 from simian_army.app.limits import due_after, stage_tracker
 from simian_army.app.monkeys import load_monkeys, pacing_of
 from simian_army.app.platforms import ConnectedPlatforms, connect, load_faults
-from simian_army.core import marks
 from simian_army.core.fault_options import FaultKinds
-from simian_army.core.kubernetes.pods import Callers
-from simian_army.core.protocols import ConfiguredMonkey, Platform
-from simian_army.core.spare import stop_command
-from simian_army.core.values import Value, replace
+from simian_army.core.model import marks
+from simian_army.core.model.kubernetes.pods import Callers
+from simian_army.core.model.spared_days import stop_command
+from simian_army.core.plugins.protocols import ConfiguredMonkey, Platform
+from simian_army.core.util.values import Value, replace
 from simian_army.engine.context import EngineContext
 from simian_army.engine.decisions.guards import Guards
 from simian_army.safety.halts.reader import Interruption
@@ -37,8 +37,8 @@ from simian_army.scheduler.monkeys import Monkeys
 
 if TYPE_CHECKING:
     from simian_army.config.schema import Settings
-    from simian_army.core.model import Fault, Target
-    from simian_army.core.reasons import Reason
+    from simian_army.core.model.entities import Fault, Target
+    from simian_army.core.model.reasons import Reason
     from simian_army.judge.comparison import ComparisonSettings
     from simian_army.measuring.request_stream import RequestSource
     from simian_army.platforms.kubernetes.callers import CallerSearch

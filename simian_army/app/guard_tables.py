@@ -6,7 +6,7 @@ from collections.abc import Mapping
 
 from simian_army.agent.announcements import AnnouncementGuard
 from simian_army.app.guards import BUILT_IN
-from simian_army.core.protocols import Guard
+from simian_army.core.plugins.protocols import Guard
 from simian_army.engine.decisions.guard_options import GuardOptions
 from simian_army.forecast.selection_checks import DryRunCheck, EmptyModeCheck, PaceCheck
 from simian_army.forecast.simulation import HeldTargetGuard

@@ -11,14 +11,14 @@ from zoneinfo import ZoneInfo
 
 from simian_army.app.cluster import KUBERNETES, kubernetes_of
 from simian_army.app.limits import budget_guard, segments
-from simian_army.core.clock import SystemClock
 from simian_army.core.fault_options import FaultKinds
-from simian_army.core.model import Target
-from simian_army.core.plugins import CONFORMITY, installed, pick
-from simian_army.core.protocols import ConfiguredMonkey, Guard, Monkey, Platform
-from simian_army.core.proxy_faults import RESTART_FAULT, RESTART_USE
-from simian_army.core.resilience.names import TEST_POD
-from simian_army.core.values import LazyMapping, Value, replace
+from simian_army.core.model.entities import Target
+from simian_army.core.model.proxy_faults import RESTART_FAULT, RESTART_USE
+from simian_army.core.model.resilience.names import TEST_POD
+from simian_army.core.plugins.discovery import CONFORMITY, installed, pick
+from simian_army.core.plugins.protocols import ConfiguredMonkey, Guard, Monkey, Platform
+from simian_army.core.util.clock import SystemClock
+from simian_army.core.util.values import LazyMapping, Value, replace
 from simian_army.engine.conformity.pod_monkeys import matcher_of
 from simian_army.engine.decisions.guards import MissingGuard, ThirdPartyGuard
 from simian_army.platforms.kubernetes.settings import own_namespace

@@ -11,8 +11,8 @@ from typing import TYPE_CHECKING
 
 from simian_army.app.cluster import KUBERNETES, is_in_cluster, kubernetes_of, only_namespaces
 from simian_army.app.context import Context, open_context
-from simian_army.core.clock import Clock, SystemClock
-from simian_army.core.errors import LedgerError, SimianError, UsageError
+from simian_army.core.util.clock import Clock, SystemClock
+from simian_army.core.util.errors import LedgerError, SimianError, UsageError
 from simian_army.platforms.kubernetes.halts import HaltAnnotations
 from simian_army.platforms.kubernetes.settings import IN_CLUSTER, ClusterSettings, own_namespace
 from simian_army.safety.halts.file import FileSource
@@ -25,7 +25,7 @@ if TYPE_CHECKING:
     from collections.abc import Mapping
 
     from simian_army.config.load import LoadedConfig
-    from simian_army.core.protocols import Platform
+    from simian_army.core.plugins.protocols import Platform
 
 CLUSTER_TIMEOUT = 3.0
 """How many seconds a CLI command waits for the API server when it checks whether the fleet is halted."""

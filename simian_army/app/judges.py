@@ -17,8 +17,8 @@ from simian_army.app.probes import ProbeFactory, probes_guard, steady_states
 from simian_army.config.changes import SecretReader
 from simian_army.config.judge import JudgeSection
 from simian_army.core.fault_options import FaultKinds
-from simian_army.core.model import Fault, Target
-from simian_army.core.values import replace
+from simian_army.core.model.entities import Fault, Target
+from simian_army.core.util.values import replace
 from simian_army.judge.comparison import ComparisonSettings
 from simian_army.judge.metrics.prometheus import PrometheusMetrics
 from simian_army.judge.metrics.reader import MetricSource

@@ -11,13 +11,13 @@ from typing import TYPE_CHECKING
 
 from simian_army.app.cluster import kubernetes_of
 from simian_army.app.context import actor
-from simian_army.core.clock import Clock
-from simian_army.core.events import AuditEvent, EventFactory, Listener, Phase, Run
-from simian_army.core.fault_events import intent_data
-from simian_army.core.model import Fault
-from simian_army.core.payloads.faults import EndData
-from simian_army.core.protocols import Platform
-from simian_army.core.reasons import Reason
+from simian_army.core.events.event import AuditEvent, EventFactory, Listener, Phase, Run
+from simian_army.core.events.fault_events import intent_data
+from simian_army.core.events.payloads.faults import EndData
+from simian_army.core.model.entities import Fault
+from simian_army.core.model.reasons import Reason
+from simian_army.core.plugins.protocols import Platform
+from simian_army.core.util.clock import Clock
 from simian_army.engine.callers import read_references
 from simian_army.monitoring.kubernetes_events.message import NEWS
 from simian_army.monitoring.kubernetes_events.writer import EventWriter

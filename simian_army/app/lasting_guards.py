@@ -4,10 +4,10 @@ from __future__ import annotations
 
 from msgspec import Struct, field
 
-from simian_army.core.errors import PlatformError
-from simian_army.core.model import Decision, Fault, Target
-from simian_army.core.protocols import ConfiguredMonkey, Scene
-from simian_army.core.values import replace
+from simian_army.core.model.entities import Decision, Fault, Target
+from simian_army.core.plugins.protocols import ConfiguredMonkey, Scene
+from simian_army.core.util.errors import PlatformError
+from simian_army.core.util.values import replace
 from simian_army.engine.context import CheckContext
 from simian_army.engine.decisions.guards import ask_guard
 from simian_army.safety import policies, webhooks

@@ -15,9 +15,9 @@ from simian_army.agent.leader.file import FileLeaseStore
 from simian_army.agent.leader.kubernetes import KubernetesLeaseStore
 from simian_army.agent.leader.lease import LeaseStore, RenewedLease
 from simian_army.app.day_locks import LOCK_LASTS, DayLocks
-from simian_army.core.clock import Clock
-from simian_army.core.errors import ConfigError
-from simian_army.core.values import Value
+from simian_army.core.util.clock import Clock
+from simian_army.core.util.errors import ConfigError
+from simian_army.core.util.values import Value
 from simian_army.ledger.url import is_postgres
 from simian_army.platforms.kubernetes.settings import IN_CLUSTER, ClusterSettings, own_namespace
 

@@ -6,9 +6,9 @@ from collections.abc import Sequence
 from typing import TYPE_CHECKING
 from zoneinfo import ZoneInfo
 
-from simian_army.core.plugins import CONFORMITY, runs_tests
-from simian_army.core.values import replace
-from simian_army.core.waivers import COOLDOWN
+from simian_army.core.model.waivers import COOLDOWN
+from simian_army.core.plugins.discovery import CONFORMITY, runs_tests
+from simian_army.core.util.values import replace
 from simian_army.engine.due_after import DueAfter, OptInHistory
 from simian_army.results.ramp_up import Stages, StageTracker
 from simian_army.safety.budget import BudgetGuard, Limits
@@ -19,8 +19,8 @@ if TYPE_CHECKING:
     from simian_army.app.context import Context
     from simian_army.config.monkey_section import MonkeySection
     from simian_army.config.schema import Settings
-    from simian_army.core.attempts import Pause
-    from simian_army.core.backends import Ledger
+    from simian_army.core.events.attempts import Pause
+    from simian_army.core.events.backends import Ledger
 
 
 def budget_guard(settings: Settings) -> BudgetGuard:

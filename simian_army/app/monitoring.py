@@ -18,12 +18,12 @@ from simian_army.app.cached_read import CachedRead
 from simian_army.app.coverage import read_coverage
 from simian_army.app.fleet import Fleet
 from simian_army.app.notices import check_notifiers, subscriptions_of
-from simian_army.core.clock import Clock, SystemClock
-from simian_army.core.errors import ConfigError, LedgerError, SimianError
-from simian_army.core.events import AuditEvent, Listener, Phase, notify_all
-from simian_army.core.listening import listen_at
-from simian_army.core.log import secret_masker, warn
-from simian_army.core.threads import PeriodicTask
+from simian_army.core.events.event import AuditEvent, Listener, Phase, notify_all
+from simian_army.core.util.clock import Clock, SystemClock
+from simian_army.core.util.errors import ConfigError, LedgerError, SimianError
+from simian_army.core.util.listening import listen_at
+from simian_army.core.util.log import secret_masker, warn
+from simian_army.core.util.threads import PeriodicTask
 from simian_army.ledger.url import parse_url
 from simian_army.monitoring.coverage_counts import REFRESH, CoverageCounts
 from simian_army.monitoring.event_listeners import OncePerEvent

@@ -13,14 +13,14 @@ from simian_army.app.context import Context, fleet_seed
 from simian_army.app.limits import working_week
 from simian_army.config.plugin_checks import monkey_of
 from simian_army.config.selector_checks import check_selectors
-from simian_army.core.errors import ConfigError, PluginError
 from simian_army.core.fault_options import FaultKinds
-from simian_army.core.log import warn
-from simian_army.core.model import Pace, Selector
-from simian_army.core.optional_methods import needs_of, optional_kinds_of
-from simian_army.core.plugins import installed, pick, runs_tests
-from simian_army.core.protocols import ConfiguredMonkey, Platform
-from simian_army.core.values import replace
+from simian_army.core.model.entities import Pace, Selector
+from simian_army.core.plugins.discovery import installed, pick, runs_tests
+from simian_army.core.plugins.optional_methods import needs_of, optional_kinds_of
+from simian_army.core.plugins.protocols import ConfiguredMonkey, Platform
+from simian_army.core.util.errors import ConfigError, PluginError
+from simian_army.core.util.log import warn
+from simian_army.core.util.values import replace
 from simian_army.scheduler.calendars.blackout_windows import BlackoutWindow
 from simian_army.scheduler.fire_times import (
     CronSchedule,

@@ -5,10 +5,10 @@ from __future__ import annotations
 from collections.abc import Iterator, Mapping, Sequence
 from typing import NamedTuple
 
-from simian_army.core.model import Fault, Selector, Target
-from simian_army.core.protocols import ConfiguredMonkey, Scene
-from simian_army.core.targets import is_harmed
-from simian_army.core.values import replace
+from simian_army.core.model.entities import Fault, Selector, Target
+from simian_army.core.model.targets import is_harmed
+from simian_army.core.plugins.protocols import ConfiguredMonkey, Scene
+from simian_army.core.util.values import replace
 from simian_army.engine.context import CheckContext
 from simian_army.engine.decisions.guards import ask_guard
 from simian_army.safety.blast_radius import BlastRadiusGuard

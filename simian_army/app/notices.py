@@ -7,13 +7,13 @@ from contextlib import contextmanager
 from functools import partial
 from typing import TYPE_CHECKING, Any
 
-from simian_army.core.clock import Clock
-from simian_army.core.errors import ConfigError, Mistake, PluginError
-from simian_army.core.events import Listener, notify_all
-from simian_army.core.log import secret_masker, warn
-from simian_army.core.plugins import installed
-from simian_army.core.protocols import Checked, Notice, Notifier
-from simian_army.core.values import Value
+from simian_army.core.events.event import Listener, notify_all
+from simian_army.core.plugins.discovery import installed
+from simian_army.core.plugins.protocols import Checked, Notice, Notifier
+from simian_army.core.util.clock import Clock
+from simian_army.core.util.errors import ConfigError, Mistake, PluginError
+from simian_army.core.util.log import secret_masker, warn
+from simian_army.core.util.values import Value
 from simian_army.monitoring.ledger_reader import LedgerReader
 from simian_army.monitoring.notifications.channel import Channel, Notifications, Subscription
 

@@ -10,9 +10,9 @@ from simian_army.app.blackouts import blackout_guard
 from simian_army.app.fleet import Fleet
 from simian_army.app.limits import budget_guard
 from simian_army.app.monkeys import blackouts_of
-from simian_army.core.errors import CalendarError
-from simian_army.core.plugins import runs_tests
-from simian_army.core.values import Value
+from simian_army.core.plugins.discovery import runs_tests
+from simian_army.core.util.errors import CalendarError
+from simian_army.core.util.values import Value
 from simian_army.forecast.frequency import WEEK
 from simian_army.forecast.reach import Reach, find_reach
 from simian_army.forecast.simulation import Simulation

@@ -12,14 +12,14 @@ from msgspec import field
 
 from simian_army.app.cluster import cluster_settings
 from simian_army.app.context import fleet_key
-from simian_army.core.errors import ConfigError, PluginError
 from simian_army.core.fault_options import FaultKinds
-from simian_army.core.log import warn
-from simian_army.core.plugins import installed
-from simian_army.core.protocols import FaultKind, Platform
-from simian_army.core.resilience.names import TEST_POD
-from simian_army.core.text import is_same_server
-from simian_army.core.values import LazyMapping, Value, replace
+from simian_army.core.model.resilience.names import TEST_POD
+from simian_army.core.plugins.discovery import installed
+from simian_army.core.plugins.protocols import FaultKind, Platform
+from simian_army.core.util.errors import ConfigError, PluginError
+from simian_army.core.util.log import warn
+from simian_army.core.util.text import is_same_server
+from simian_army.core.util.values import LazyMapping, Value, replace
 from simian_army.engine.decisions.advice import CommandBuilder
 from simian_army.platforms.toxiproxy.settings import ToxiproxySettings
 
@@ -27,7 +27,7 @@ if TYPE_CHECKING:
     from simian_army.config import platforms as sections
     from simian_army.config.load import LoadedConfig
     from simian_army.config.schema import Settings
-    from simian_army.core.clock import Clock
+    from simian_army.core.util.clock import Clock
     from simian_army.platforms.aws.platform import Aws
     from simian_army.platforms.kubernetes.platform import Kubernetes
     from simian_army.platforms.toxiproxy.platform import Toxiproxy

@@ -14,8 +14,8 @@ from simian_army.config.changes import SecretReader
 from simian_army.config.probe_limits import limits_of, with_limits
 from simian_army.config.probes import keyed
 from simian_army.config.steady_state import SteadyStateSection
-from simian_army.core.probe_limits import ProbeLimits
-from simian_army.core.values import Value, replace
+from simian_army.core.evidence.probe_limits import ProbeLimits
+from simian_army.core.util.values import Value, replace
 from simian_army.platforms.kubernetes.nodes import NodeConditions
 from simian_army.platforms.kubernetes.workload_reader import WorkloadReader
 from simian_army.platforms.probe_server import Credentials, ProbeServer, Sign
@@ -33,7 +33,7 @@ if TYPE_CHECKING:
     from simian_army.config.load import LoadedConfig
     from simian_army.config.probes import ProbeSection
     from simian_army.config.schema import Settings
-    from simian_army.core.clock import Clock
+    from simian_army.core.util.clock import Clock
     from simian_army.platforms.kubernetes.platform import Kubernetes
     from simian_army.results.measurements import Measure
 

@@ -10,12 +10,12 @@ from simian_army.agent.temporary_monkeys import monkey_of_held_fault
 from simian_army.app.fleet import Fleet
 from simian_army.app.probes import ProbeFactory
 from simian_army.config.changes import SecretReader
-from simian_army.core.callers import callers_of, may_name
-from simian_army.core.events import Run
-from simian_army.core.kubernetes.pods import PodSource
-from simian_army.core.model import Fault, Target
-from simian_army.core.real_work import UserRequests, WorkerProgress
-from simian_army.core.values import Value, replace
+from simian_army.core.events.event import Run
+from simian_army.core.evidence.real_work import UserRequests, WorkerProgress
+from simian_army.core.model.callers import callers_of, may_name
+from simian_army.core.model.entities import Fault, Target
+from simian_army.core.model.kubernetes.pods import PodSource
+from simian_army.core.util.values import Value, replace
 from simian_army.counters.progress import LOOKBACK, Worker, measure_progress
 from simian_army.counters.request_reader import RequestReader
 from simian_army.counters.request_sources import CountedService

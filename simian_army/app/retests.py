@@ -6,7 +6,7 @@ from collections.abc import Sequence
 
 from simian_army.agent.failure_watcher import FailureWatcher
 from simian_army.app.fleet import Fleet
-from simian_army.core.model import Target
+from simian_army.core.model.entities import Target
 from simian_army.results.retest_status import RetestStatus
 
 

@@ -11,8 +11,8 @@ from zoneinfo import ZoneInfo
 from simian_army.app.blackouts import fixed_windows
 from simian_army.app.limits import working_week
 from simian_army.app.monkeys import blackouts_of, schedule_of
-from simian_army.core.errors import CalendarError
-from simian_army.core.text import span
+from simian_army.core.util.errors import CalendarError
+from simian_army.core.util.text import span
 from simian_army.scheduler.calendars.blackout_windows import BlackoutWindow, free_from_all
 from simian_army.scheduler.fire_times import FIRST_DAY, IntervalSchedule, fires_on, upcoming
 from simian_army.scheduler.local_time import DAY

@@ -14,14 +14,14 @@ from random import Random
 from simian_army.app.guard_tables import GUARD_TEXTS
 from simian_army.app.lasting_guards import LastingGuards
 from simian_army.app.node_reach import find_reached_pods
-from simian_army.core.errors import PlatformError, Refused
 from simian_army.core.fault_options import TARGET
-from simian_army.core.grouping import group_by
-from simian_army.core.model import Decision, Fault, Target
-from simian_army.core.protocols import ConfiguredMonkey, Scene
-from simian_army.core.proxy_faults import RESTART_FAULT, RESTART_USE
-from simian_army.core.targets import OPT_OUT, group_label
-from simian_army.core.values import Value, replace
+from simian_army.core.model.entities import Decision, Fault, Target
+from simian_army.core.model.proxy_faults import RESTART_FAULT, RESTART_USE
+from simian_army.core.model.targets import OPT_OUT, group_label
+from simian_army.core.plugins.protocols import ConfiguredMonkey, Scene
+from simian_army.core.util.errors import PlatformError, Refused
+from simian_army.core.util.grouping import group_by
+from simian_army.core.util.values import Value, replace
 from simian_army.engine.callers import read_callers
 from simian_army.engine.check import allows_fault, find_reach, health_of_groups
 from simian_army.engine.conformity.pod_monkeys import QUORUM, ReplicaBudget

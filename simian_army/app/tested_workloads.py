@@ -5,9 +5,9 @@ from __future__ import annotations
 import re
 from collections.abc import Iterable, Mapping
 
-from simian_army.core.errors import PlatformError
-from simian_army.core.model import Selector, Target
-from simian_army.core.protocols import Platform
+from simian_army.core.model.entities import Selector, Target
+from simian_army.core.plugins.protocols import Platform
+from simian_army.core.util.errors import PlatformError
 
 _GROUP = re.compile(r"\d{12}/[^/]+/([^/]+)/")
 

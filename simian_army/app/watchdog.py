@@ -21,10 +21,10 @@ from msgspec import Struct
 from simian_army.app.cluster import is_in_cluster, kubernetes_of
 from simian_army.app.context import Context, fleet_key
 from simian_army.app.platforms import EMBEDDED_URLS, ConnectedPlatforms, connect
-from simian_army.core.backends import Ledger
-from simian_army.core.clock import Clock
-from simian_army.core.errors import ConfigError, SimianError
-from simian_army.core.protocols import Platform
+from simian_army.core.events.backends import Ledger
+from simian_army.core.plugins.protocols import Platform
+from simian_army.core.util.clock import Clock
+from simian_army.core.util.errors import ConfigError, SimianError
 from simian_army.platforms.kubernetes.settings import own_namespace
 from simian_army.recovery.watchdog.client import WatchdogClient
 from simian_army.recovery.watchdog.files import FileRecordStore

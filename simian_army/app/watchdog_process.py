@@ -10,8 +10,8 @@ from simian_army.app.kubernetes_events import telling_reverts
 from simian_army.app.platforms import connect, load_faults
 from simian_army.app.watchdog import record_store
 from simian_army.config.load import LoadedConfig
-from simian_army.core.clock import Clock, SystemClock
-from simian_army.core.errors import UsageError
+from simian_army.core.util.clock import Clock, SystemClock
+from simian_army.core.util.errors import UsageError
 from simian_army.recovery.watchdog.files import FileRecordStore
 from simian_army.recovery.watchdog.service import WatchdogService
 from simian_army.results.record import reverted_by_watchdog

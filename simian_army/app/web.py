@@ -19,8 +19,8 @@ from simian_army.app.resilience.readiness import with_weaknesses
 from simian_army.app.watchdog import read_records
 from simian_army.config.changes import SecretReader
 from simian_army.config.load import LoadedConfig
-from simian_army.core.clock import Clock
-from simian_army.core.errors import ConfigError
+from simian_army.core.util.clock import Clock
+from simian_army.core.util.errors import ConfigError
 from simian_army.judge.kept_answers import KeptAnswers
 from simian_army.judge.losses.history import HistoryStore
 from simian_army.judge.losses.ledger_history import LedgerHistory

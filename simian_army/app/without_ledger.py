@@ -14,13 +14,13 @@ from simian_army.app.context import actor, fleet_key, spool_of
 from simian_army.app.kubernetes_events import TellRevert, telling_reverts
 from simian_army.app.platforms import connect, load_faults
 from simian_army.app.watchdog import record_store
-from simian_army.core.clock import Clock, SystemClock
-from simian_army.core.errors import ConfigError, LedgerError
-from simian_army.core.events import EventFactory, Phase, unique_key
-from simian_army.core.payloads.faults import EndData
-from simian_army.core.printed_commands import simian
-from simian_army.core.reasons import Code, Reason
-from simian_army.core.values import Value, replace
+from simian_army.core.events.event import EventFactory, Phase, unique_key
+from simian_army.core.events.payloads.faults import EndData
+from simian_army.core.model.reasons import Code, Reason
+from simian_army.core.util.clock import Clock, SystemClock
+from simian_army.core.util.errors import ConfigError, LedgerError
+from simian_army.core.util.printed_commands import simian
+from simian_army.core.util.values import Value, replace
 from simian_army.faults.kubernetes.secret_fault.secret_backup import SOURCE_ANNOTATION, LeftoverBackups
 from simian_army.platforms.kubernetes.discovery import Catalog
 from simian_army.platforms.kubernetes.finder import Finder
@@ -36,7 +36,7 @@ from simian_army.recovery.without_ledger import LedgerlessRevert, RevertedFault
 
 if TYPE_CHECKING:
     from simian_army.config.load import LoadedConfig
-    from simian_army.core.protocols import Platform
+    from simian_army.core.plugins.protocols import Platform
     from simian_army.ledger.spool import FileSpool
     from simian_army.platforms.kubernetes.platform import Kubernetes
 

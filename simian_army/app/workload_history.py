@@ -15,13 +15,13 @@ from simian_army.app.context import Context
 from simian_army.app.guard_tables import GUARD_TEXTS
 from simian_army.app.limits import paused_monkeys, read_pauses
 from simian_army.app.monkeys import next_runs
-from simian_army.core.approvals import pending_approvals
-from simian_army.core.events import AuditEvent, Phase
-from simian_army.core.payloads.base import EventData
-from simian_army.core.payloads.faults import CheckedData, PendingData
-from simian_army.core.payloads.runs import DecisionRow, SummaryData
-from simian_army.core.plugins import installed
-from simian_army.core.subjects import is_other_cluster
+from simian_army.core.events.approvals import pending_approvals
+from simian_army.core.events.event import AuditEvent, Phase
+from simian_army.core.events.payloads.base import EventData
+from simian_army.core.events.payloads.faults import CheckedData, PendingData
+from simian_army.core.events.payloads.runs import DecisionRow, SummaryData
+from simian_army.core.model.tested_workloads import is_other_cluster
+from simian_army.core.plugins.discovery import installed
 from simian_army.results import summary_codes as codes
 from simian_army.results.failures import FAILURE_PHASES, WorkloadFailure, read_failures
 from simian_army.results.namespace_summary import HISTORY_DAYS, MAX_FAULTS, Denial

@@ -12,11 +12,11 @@ from simian_army.app.retests import read_retest_statuses
 from simian_army.app.screening import MonkeyScreening, combine, find_consent, screen_workloads
 from simian_army.app.workload_history import WorkloadHistory
 from simian_army.app.workloads import FACTS
-from simian_army.core.errors import PlatformError
-from simian_army.core.model import Selector
-from simian_army.core.protocols import ConfiguredMonkey
-from simian_army.core.targets import WORKLOAD_KINDS, group_as_target
-from simian_army.core.values import replace
+from simian_army.core.model.entities import Selector
+from simian_army.core.model.targets import WORKLOAD_KINDS, group_as_target
+from simian_army.core.plugins.protocols import ConfiguredMonkey
+from simian_army.core.util.errors import PlatformError
+from simian_army.core.util.values import replace
 from simian_army.engine.conformity.pod_monkeys import pod_of
 from simian_army.forecast.coverage import ANY_FAULT
 from simian_army.results.workload_view import FleetRecords, ScreenedWorkload, WorkloadView, view_workload

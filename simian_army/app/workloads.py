@@ -9,12 +9,12 @@ from functools import partial
 from typing import TYPE_CHECKING
 
 from simian_army.app.resilience.weaknesses import reassess
-from simian_army.core.errors import Forbidden, PlatformError, SimianError
-from simian_army.core.model import Selector, Target
-from simian_army.core.plugins import CONFORMITY, pick
-from simian_army.core.protocols import ConfiguredMonkey
-from simian_army.core.subjects import REVISION
-from simian_army.core.targets import WORKLOAD_KINDS
+from simian_army.core.model.entities import Selector, Target
+from simian_army.core.model.targets import WORKLOAD_KINDS
+from simian_army.core.model.tested_workloads import REVISION
+from simian_army.core.plugins.discovery import CONFORMITY, pick
+from simian_army.core.plugins.protocols import ConfiguredMonkey
+from simian_army.core.util.errors import Forbidden, PlatformError, SimianError
 from simian_army.engine.conformity.findings import KUBERNETES
 from simian_army.engine.conformity.pod_monkeys import POD_LABELS
 from simian_army.faults.kubernetes.common.created_object import MANAGED

@@ -19,8 +19,8 @@ gc.set_threshold(200_000, 10, 10)  # collect rarely: imports and large lists lea
 atexit.register(gc.freeze)  # skip the final collection too, since the process is about to exit
 
 from simian_army.cli.commands import app  # noqa: E402 - after the line above
-from simian_army.core.errors import SimianError  # noqa: E402
-from simian_army.core.operators import OPERATOR_OPTION  # noqa: E402
+from simian_army.core.model.restricted_operators import OPERATOR_OPTION  # noqa: E402
+from simian_army.core.util.errors import SimianError  # noqa: E402
 from simian_army.terminal.output import print_error  # noqa: E402
 
 SESSION_COMMAND = "kubectl-session"

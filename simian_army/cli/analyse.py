@@ -18,15 +18,15 @@ from simian_army.agent.retest import open_failures
 from simian_army.app.context import Context, open_context, read_config
 from simian_army.cli.common.names import with_short_names
 from simian_army.config.five_whys import LEVELS, file_command, load_analysis, written
-from simian_army.core.attempts import Attempt
-from simian_army.core.errors import SimianError, UsageError
-from simian_army.core.events import Phase, Run
-from simian_army.core.payloads.findings import WriteOffData
-from simian_army.core.payloads.results import AnalysisData, CauseRow
-from simian_army.core.payloads.runs import SEE_REASON
-from simian_army.core.printed_commands import simian
-from simian_army.core.remote_user import remote_user
-from simian_army.core.text import SHOWN, one_line, suggest
+from simian_army.core.events.attempts import Attempt
+from simian_army.core.events.event import Phase, Run
+from simian_army.core.events.payloads.findings import WriteOffData
+from simian_army.core.events.payloads.results import AnalysisData, CauseRow
+from simian_army.core.events.payloads.runs import SEE_REASON
+from simian_army.core.util.errors import SimianError, UsageError
+from simian_army.core.util.printed_commands import simian
+from simian_army.core.util.remote_user import remote_user
+from simian_army.core.util.text import SHOWN, one_line, suggest
 from simian_army.report.remedies import causes_in, done_event
 from simian_army.report.words import remedy_state, remedy_text
 from simian_army.results.failures import failures_in, retest_command

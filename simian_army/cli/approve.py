@@ -10,8 +10,8 @@ import typer
 
 from simian_army.actions.approve import approve_run, check_approval
 from simian_army.app.context import open_context, read_config
-from simian_army.core.errors import Refused
-from simian_army.core.printed_commands import simian
+from simian_army.core.util.errors import Refused
+from simian_army.core.util.printed_commands import simian
 from simian_army.results.pending_runs import PendingRun
 from simian_army.terminal import output
 from simian_army.terminal.keyboard import has_keyboard

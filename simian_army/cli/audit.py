@@ -21,19 +21,19 @@ from simian_army.app.context import Context, open_context, read_config_for_readi
 from simian_army.cli.audit_copy import copy
 from simian_army.cli.audit_target import TargetHistory, find_history
 from simian_army.cli.common.completion import monkey_names
-from simian_army.core.analyses import is_analysis
-from simian_army.core.errors import UsageError
-from simian_army.core.events import BY_INJECT, AuditEvent, Phase
-from simian_army.core.payloads.base import AnyData, EventData
-from simian_army.core.payloads.faults import EndData, IntentData
-from simian_army.core.payloads.findings import FindingData, ReferenceData
-from simian_army.core.payloads.fleet import ConfigData, HaltData, RequestData, RevertResponseData
-from simian_army.core.payloads.results import AnalysisData, ResilienceData, SteadyStateData
-from simian_army.core.payloads.runs import RunData, SummaryData
-from simian_army.core.run_requests import ACKNOWLEDGE, WITHDRAW
-from simian_army.core.text import quoted, suggest_or_list
-from simian_army.core.times import format_time, zone_name
-from simian_army.core.values import Value, replace
+from simian_army.core.events.analyses import is_analysis
+from simian_army.core.events.event import BY_INJECT, AuditEvent, Phase
+from simian_army.core.events.payloads.base import AnyData, EventData
+from simian_army.core.events.payloads.faults import EndData, IntentData
+from simian_army.core.events.payloads.findings import FindingData, ReferenceData
+from simian_army.core.events.payloads.fleet import ConfigData, HaltData, RequestData, RevertResponseData
+from simian_army.core.events.payloads.results import AnalysisData, ResilienceData, SteadyStateData
+from simian_army.core.events.payloads.runs import RunData, SummaryData
+from simian_army.core.events.request_notes import ACKNOWLEDGE, WITHDRAW
+from simian_army.core.util.errors import UsageError
+from simian_army.core.util.text import quoted, suggest_or_list
+from simian_army.core.util.times import format_time, zone_name
+from simian_army.core.util.values import Value, replace
 from simian_army.ledger.ledger import SqlLedger
 from simian_army.ledger.lost_rows import RECORD_KEY
 from simian_army.results.affected_callers import describe_path

@@ -11,7 +11,7 @@ import typer
 
 from simian_army.actions.copy_ledger import copy_day_locks, keep_agents_out, open_earlier, write_waiting
 from simian_army.app.context import open_context, read_config
-from simian_army.core.errors import UsageError
+from simian_army.core.util.errors import UsageError
 from simian_army.ledger.head import Head
 from simian_army.ledger.ledger_copy import copy_ledger
 from simian_army.terminal import output

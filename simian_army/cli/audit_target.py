@@ -10,12 +10,12 @@ from operator import attrgetter
 
 from msgspec import Struct, field
 
-from simian_army.core.events import AuditEvent, Phase
-from simian_army.core.fault_events import fault_of
-from simian_army.core.payloads.base import EventData
-from simian_army.core.payloads.faults import RestartData
-from simian_army.core.targets import group_as_target, is_called
-from simian_army.core.values import replace
+from simian_army.core.events.event import AuditEvent, Phase
+from simian_army.core.events.fault_events import fault_of
+from simian_army.core.events.payloads.base import EventData
+from simian_army.core.events.payloads.faults import RestartData
+from simian_army.core.model.targets import group_as_target, is_called
+from simian_army.core.util.values import replace
 from simian_army.ledger.ledger import SqlLedger
 from simian_army.results.affected_callers import affected_callers, call_path, indirect_callers
 

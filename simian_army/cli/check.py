@@ -25,11 +25,11 @@ from simian_army.app.halt_sources import open_halts
 from simian_army.app.limits import read_pauses
 from simian_army.cli.common.mode_text import describe_mode
 from simian_army.cli.common.names import with_short_names
-from simian_army.core.errors import ConfigError, SimianError
-from simian_army.core.model import ASKED, GRANTED, NOTE, Evidence
-from simian_army.core.printed_commands import simian
-from simian_army.core.proxy_faults import RESTART_FAULT
-from simian_army.core.versions import COMMAND, describe_mismatch
+from simian_army.core.model.entities import ASKED, GRANTED, NOTE, Evidence
+from simian_army.core.model.protocol_version import COMMAND, describe_mismatch
+from simian_army.core.model.proxy_faults import RESTART_FAULT
+from simian_army.core.util.errors import ConfigError, SimianError
+from simian_army.core.util.printed_commands import simian
 from simian_army.ledger.sqlite import network_file_system
 from simian_army.results.phrases import describe_halt
 from simian_army.safety.blackout import BlackoutGuard

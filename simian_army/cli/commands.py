@@ -12,8 +12,8 @@ from typer.core import CompletionItem, TyperCommand, TyperGroup  # type: ignore[
 
 from simian_army.cli.common.config_option import add_configs, collect_configs, with_option_for_each_file
 from simian_army.cli.common.usage_hints import ParserError, explain_arguments, explain_parser_error
-from simian_army.core.remote_user import is_restricted_session
-from simian_army.core.text import suggest
+from simian_army.core.util.remote_user import is_restricted_session
+from simian_army.core.util.text import suggest
 from simian_army.terminal.option_groups import write_sections
 
 GROUPS: Mapping[str, Mapping[str, str]] = {

@@ -19,17 +19,17 @@ from simian_army.app.fleet import Fleet, build_fleet
 from simian_army.app.resilience.weaknesses import find_weaknesses
 from simian_army.config.load import load_monkeys
 from simian_army.config.plugin_checks import check_use
-from simian_army.core.clock import SystemClock
-from simian_army.core.errors import ConfigError, PlatformError, UsageError
-from simian_army.core.fault_events import finding_data
-from simian_army.core.model import Finding, Target
-from simian_army.core.plugins import CONFORMITY
-from simian_army.core.printed_commands import Destination, set_destination, simian
-from simian_army.core.resilience.weakness_ids import WEAKNESS_IDS
-from simian_army.core.targets import FILE, LINE, LINES, file_lines_of, group_label, is_called, owners_of
-from simian_army.core.text import join_first, quoted, suggest_or_list
-from simian_army.core.threads import in_background
-from simian_army.core.values import replace
+from simian_army.core.events.fault_events import finding_data
+from simian_army.core.model.entities import Finding, Target
+from simian_army.core.model.resilience.weakness_ids import WEAKNESS_IDS
+from simian_army.core.model.targets import FILE, LINE, LINES, file_lines_of, group_label, is_called, owners_of
+from simian_army.core.plugins.discovery import CONFORMITY
+from simian_army.core.util.clock import SystemClock
+from simian_army.core.util.errors import ConfigError, PlatformError, UsageError
+from simian_army.core.util.printed_commands import Destination, set_destination, simian
+from simian_army.core.util.text import join_first, quoted, suggest_or_list
+from simian_army.core.util.threads import in_background
+from simian_army.core.util.values import replace
 from simian_army.engine.confinement import likely_namespace
 from simian_army.engine.conformity.findings import KUBERNETES, Findings, check_manifests, check_platforms
 from simian_army.engine.conformity.pod_monkeys import POD_LABELS, pod_of

@@ -18,8 +18,8 @@ from simian_army.app.context import open_context, read_config
 from simian_army.config.changes import EVERY, ConfigWatcher
 from simian_army.config.load import LoadedConfig
 from simian_army.console.server import open_console
-from simian_army.core.errors import SimianError, UsageError
-from simian_army.core.threads import start_thread, stop_on_signals
+from simian_army.core.util.errors import SimianError, UsageError
+from simian_army.core.util.threads import start_thread, stop_on_signals
 from simian_army.terminal import output
 from simian_army.terminal.options import DEFAULT_CONFIG, ConfigFile
 

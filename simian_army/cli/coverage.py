@@ -16,9 +16,9 @@ from simian_army.app.dependency_impact import read_impact
 from simian_army.app.fleet import Fleet, build_fleet
 from simian_army.cli.common.impact_output import print_impact
 from simian_army.cli.coverage_screen import print_coverage
-from simian_army.core.clock import SystemClock
-from simian_army.core.errors import Forbidden, LedgerError, NoLedger, UsageError
-from simian_army.core.text import quoted, suggest_or_list
+from simian_army.core.util.clock import SystemClock
+from simian_army.core.util.errors import Forbidden, LedgerError, NoLedger, UsageError
+from simian_army.core.util.text import quoted, suggest_or_list
 from simian_army.report import coverage as text
 from simian_army.report.dependency_impact import summary
 from simian_army.results.coverage import Coverage

@@ -7,10 +7,10 @@ from shlex import quote
 
 from simian_army.cli.common.names import with_short_names
 from simian_army.cli.common.summary_output import cause_cell, print_observations
-from simian_army.core.printed_commands import simian
-from simian_army.core.text import counted, tally
-from simian_army.core.times import TimeForm, format_time
-from simian_army.core.values import replace
+from simian_army.core.util.printed_commands import simian
+from simian_army.core.util.text import counted, tally
+from simian_army.core.util.times import TimeForm, format_time
+from simian_army.core.util.values import replace
 from simian_army.report import coverage as text
 from simian_army.results.coverage import Coverage, Weakness, WorkloadCoverage, by_owner
 from simian_army.results.phrases import short_names

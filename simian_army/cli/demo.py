@@ -18,12 +18,12 @@ from simian_army.actions.lead_fleet import wait_until_settled
 from simian_army.agent.resilience import monkey_for_test
 from simian_army.app.build import App, build_app
 from simian_army.app.context import open_context, read_config
-from simian_army.core.errors import UsageError
-from simian_army.core.events import AuditEvent, Phase
-from simian_army.core.payloads.base import EventData
-from simian_army.core.payloads.faults import EndData
-from simian_army.core.printed_commands import installation
-from simian_army.core.resilience.names import SHUTDOWN
+from simian_army.core.events.event import AuditEvent, Phase
+from simian_army.core.events.payloads.base import EventData
+from simian_army.core.events.payloads.faults import EndData
+from simian_army.core.model.resilience.names import SHUTDOWN
+from simian_army.core.util.errors import UsageError
+from simian_army.core.util.printed_commands import installation
 from simian_army.embedded.aws import EMULATOR
 from simian_army.embedded.demo_cluster import add_workload_with_deleted_image
 from simian_army.embedded.demo_proxies import DemoProxies, request_seconds

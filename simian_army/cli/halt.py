@@ -11,10 +11,10 @@ from simian_army.actions.halt import Halted, halt_fleet
 from simian_army.actions.wrong_place import held_elsewhere
 from simian_army.app.context import read_config_for_revert
 from simian_army.app.halt_sources import halt_file
-from simian_army.core.errors import LedgerError
-from simian_army.core.printed_commands import simian
-from simian_army.core.remote_user import HALT_NOT_STORED, remote_user
-from simian_army.core.threads import in_background
+from simian_army.core.util.errors import LedgerError
+from simian_army.core.util.printed_commands import simian
+from simian_army.core.util.remote_user import HALT_NOT_STORED, remote_user
+from simian_army.core.util.threads import in_background
 from simian_army.safety.halts.sources import NO_REASON
 from simian_army.terminal import output
 from simian_army.terminal.fleets import FleetResult, for_all, for_each_fleet, is_several

@@ -14,9 +14,9 @@ from typing import TYPE_CHECKING, Annotated, Any
 
 import typer
 
-from simian_army.core.clock import SystemClock
-from simian_army.core.errors import UsageError
-from simian_army.core.printed_commands import simian
+from simian_army.core.util.clock import SystemClock
+from simian_army.core.util.errors import UsageError
+from simian_army.core.util.printed_commands import simian
 from simian_army.monitoring.health import HeartbeatFile
 from simian_army.terminal import output
 from simian_army.terminal.options import DEFAULT_CONFIG, AsJson, ConfigFile
@@ -54,7 +54,7 @@ def _check_file(file: Path) -> dict[str, Any]:
 
 def _check_agent(config: Path, path: str) -> dict[str, Any]:
     from simian_army.app.context import read_config_for_reading
-    from simian_army.core.http_client import HttpError
+    from simian_army.core.util.http_client import HttpError
 
     settings = read_config_for_reading(config).settings.observe
     if settings.at is None:
@@ -72,7 +72,7 @@ def _check_agent(config: Path, path: str) -> dict[str, Any]:
 
 
 def _get(settings: Observe, path: str) -> dict[str, Any]:
-    from simian_army.core.http_client import HttpClient
+    from simian_army.core.util.http_client import HttpClient
 
     host, port = settings.at or ("", 0)
     if ip_address(host).is_unspecified:

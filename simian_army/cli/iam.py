@@ -10,8 +10,8 @@ import typer
 from simian_army.actions.iam import AGENT, ROLE, SCHEDULER, statements_by_identity
 from simian_army.app.context import read_config_for_reading
 from simian_army.cli.common.completion import ExtraFaults
-from simian_army.core.errors import UsageError
-from simian_army.core.text import quoted
+from simian_army.core.util.errors import UsageError
+from simian_army.core.util.text import quoted
 from simian_army.platforms.aws.policy import MAX_SIZE, policy, size_of
 from simian_army.terminal.options import DEFAULT_CONFIG, ConfigFile
 from simian_army.terminal.output import note

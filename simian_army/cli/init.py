@@ -13,16 +13,16 @@ import typer
 
 from simian_army.cli.common.starter_config import Account, Cluster, is_placeholder, starter_config
 from simian_army.config.platforms import AWS_REGION
-from simian_army.core.clock import SystemClock
-from simian_army.core.errors import ConfigError, Conflict, Forbidden, Refused, UsageError
-from simian_army.core.printed_commands import Destination, set_destination, simian
-from simian_army.core.text import quoted
+from simian_army.core.util.clock import SystemClock
+from simian_army.core.util.errors import ConfigError, Conflict, Forbidden, Refused, UsageError
+from simian_army.core.util.printed_commands import Destination, set_destination, simian
+from simian_army.core.util.text import quoted
 from simian_army.platforms.kubernetes.settings import IN_CLUSTER, KUBE_SYSTEM, ClusterSettings, own_namespace
 from simian_army.terminal.options import DEFAULT_CONFIG, ConfigFile
 from simian_army.terminal.output import command, note, say
 
 if TYPE_CHECKING:
-    from simian_army.core.ports.kubernetes import SecretsPort
+    from simian_army.core.plugins.ports.kubernetes import SecretsPort
 
 PRIVATE_FILES = (b"simian.key*", b"simian.db*")
 """The key can forge the fleet's records, and the ledger's files hold the values that faults have replaced."""

@@ -16,15 +16,15 @@ from simian_army.cli.common.completion import injectable_faults, parameter_names
 from simian_army.cli.runs.run_options import RunOptions, command_line
 from simian_army.cli.runs.start import start_run
 from simian_army.config.load import LoadedConfig
-from simian_army.core.durations import parse_duration
-from simian_army.core.errors import UsageError
 from simian_army.core.fault_options import LONGEST_HOLD
-from simian_army.core.model import Json
-from simian_army.core.params import declared_params
-from simian_army.core.plugins import pick
-from simian_army.core.printed_commands import simian
-from simian_army.core.remote_user import is_restricted_session
-from simian_army.core.values import replace
+from simian_army.core.model.entities import Json
+from simian_army.core.model.params import declared_params
+from simian_army.core.plugins.discovery import pick
+from simian_army.core.util.durations import parse_duration
+from simian_army.core.util.errors import UsageError
+from simian_army.core.util.printed_commands import simian
+from simian_army.core.util.remote_user import is_restricted_session
+from simian_army.core.util.values import replace
 from simian_army.terminal import output
 from simian_army.terminal.fail_on import FailOnOption, run_test
 from simian_army.terminal.options import (

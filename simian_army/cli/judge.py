@@ -14,10 +14,10 @@ from typing import Annotated, Literal
 import typer
 
 from simian_army.cli.common.comparison import CODES, print_comparison
-from simian_army.core.clock import SystemClock
-from simian_army.core.durations import parse_duration
-from simian_army.core.errors import UsageError
-from simian_army.core.text import quoted, suggest_or_list
+from simian_army.core.util.clock import SystemClock
+from simian_army.core.util.durations import parse_duration
+from simian_army.core.util.errors import UsageError
+from simian_army.core.util.text import quoted, suggest_or_list
 from simian_army.judge.losses.history import HistoryStore
 from simian_army.judge.losses.history_file import HistoryFile
 from simian_army.judge.losses.names import Naming

@@ -10,9 +10,9 @@ from simian_army.app.context import open_context, read_config
 from simian_army.cli.common.completion import fault_names, monkey_names
 from simian_army.cli.runs.run_options import RunOptions, command_line
 from simian_army.cli.runs.start import start_run
-from simian_army.core.durations import parse_duration
-from simian_army.core.errors import UsageError
-from simian_army.core.values import replace
+from simian_army.core.util.durations import parse_duration
+from simian_army.core.util.errors import UsageError
+from simian_army.core.util.values import replace
 from simian_army.terminal.fail_on import FailOnOption, run_test
 from simian_army.terminal.options import (
     DEFAULT_CONFIG,

@@ -20,14 +20,14 @@ from simian_army.app.schedule_warnings import schedule_fixes
 from simian_army.cli.common.names import with_short_names
 from simian_army.cli.plan_screen import print_summary
 from simian_army.cli.why import note_other_configuration
-from simian_army.core.denial_keys import key_of
-from simian_army.core.errors import UsageError
-from simian_army.core.model import Halt
-from simian_army.core.payloads.runs import SEE_REASON
-from simian_army.core.plugins import runs_tests
-from simian_army.core.targets import group_label
-from simian_army.core.times import TimeForm, format_time
-from simian_army.core.values import Value
+from simian_army.core.events.payloads.runs import SEE_REASON
+from simian_army.core.model.denial_keys import key_of
+from simian_army.core.model.entities import Halt
+from simian_army.core.model.targets import group_label
+from simian_army.core.plugins.discovery import runs_tests
+from simian_army.core.util.errors import UsageError
+from simian_army.core.util.times import TimeForm, format_time
+from simian_army.core.util.values import Value
 from simian_army.engine.decisions.advice import CommandBuilder, changes, with_schedule_fix
 from simian_army.engine.decisions.guards import denials
 from simian_army.engine.model import Candidates

@@ -12,11 +12,11 @@ from simian_army.app.outlook import Outlook
 from simian_army.app.schedule_warnings import schedule_fixes
 from simian_army.cli.common.denied import denial_label, describe_denied, print_pauses
 from simian_army.cli.common.names import with_short_names
-from simian_army.core.printed_commands import simian
-from simian_army.core.protocols import ConfiguredMonkey
-from simian_army.core.targets import describe_selectors
-from simian_army.core.text import counted, join_first, plural, span, tally
-from simian_army.core.times import TimeForm, format_time
+from simian_army.core.model.targets import describe_selectors
+from simian_army.core.plugins.protocols import ConfiguredMonkey
+from simian_army.core.util.printed_commands import simian
+from simian_army.core.util.text import counted, join_first, plural, span, tally
+from simian_army.core.util.times import TimeForm, format_time
 from simian_army.forecast.frequency import WEEK
 from simian_army.forecast.reach import Reach
 from simian_army.forecast.turns import Turn

@@ -11,9 +11,9 @@ import typer
 
 from simian_army.app.guard_tables import LISTED_GUARDS
 from simian_army.cli.common.completion import plugin_names
-from simian_army.core.errors import UsageError
-from simian_army.core.plugins import KINDS, OURS, Plugin, installed
-from simian_army.core.text import suggest_or_list
+from simian_army.core.plugins.discovery import KINDS, OURS, Plugin, installed
+from simian_army.core.util.errors import UsageError
+from simian_army.core.util.text import suggest_or_list
 from simian_army.terminal import output
 from simian_army.terminal.options import AsJson
 

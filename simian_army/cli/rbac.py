@@ -15,9 +15,9 @@ from simian_army.app.context import read_config_for_reading
 from simian_army.cli.common.completion import ExtraFaults
 from simian_army.config.halt import HaltSection
 from simian_army.config.yaml_text import documents
-from simian_army.core.errors import UsageError
-from simian_army.core.printed_commands import FLEET_NAMESPACE
-from simian_army.core.remote_user import remote_user
+from simian_army.core.util.errors import UsageError
+from simian_army.core.util.printed_commands import FLEET_NAMESPACE
+from simian_army.core.util.remote_user import remote_user
 from simian_army.platforms.kubernetes.rbac_objects import Account, operator_objects
 from simian_army.platforms.kubernetes.settings import own_namespace
 from simian_army.terminal.options import DEFAULT_CONFIG, AsJson, ConfigFile

@@ -17,10 +17,10 @@ from simian_army.app.context import open_to_read
 from simian_army.app.platforms import connect
 from simian_army.app.resilience.readiness import with_weaknesses
 from simian_army.app.watchdog import read_records
-from simian_army.core.clock import Clock, SystemClock, wait_until
-from simian_army.core.durations import parse_duration
-from simian_army.core.errors import LedgerError, NoLedger, UsageError
-from simian_army.core.text import join_first, quoted
+from simian_army.core.util.clock import Clock, SystemClock, wait_until
+from simian_army.core.util.durations import parse_duration
+from simian_army.core.util.errors import LedgerError, NoLedger, UsageError
+from simian_army.core.util.text import join_first, quoted
 from simian_army.results.readiness import NOT_CHECKED, Readiness, check_ready, unknown
 from simian_army.terminal import output
 from simian_army.terminal.options import (

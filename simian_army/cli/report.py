@@ -14,9 +14,9 @@ from simian_army.app.context import Context, open_context, read_config_for_readi
 from simian_army.app.coverage import read_coverage
 from simian_army.app.fleet import build_fleet
 from simian_army.app.limits import read_pauses
-from simian_army.core.errors import SimianError, UsageError
-from simian_army.core.events import Phase
-from simian_army.core.printed_commands import as_called, simian
+from simian_army.core.events.event import Phase
+from simian_army.core.util.errors import SimianError, UsageError
+from simian_army.core.util.printed_commands import as_called, simian
 from simian_army.features.gameday.report import read_report
 from simian_army.features.resilience.report.formats import write
 from simian_army.report.formats import Format, format_of

@@ -23,14 +23,14 @@ from simian_army.agent.client import AgentClient
 from simian_army.app.build import build_app
 from simian_army.app.context import Context, actor, open_context, read_config_for_revert
 from simian_army.config.model import renamed_keys
-from simian_army.core.errors import LedgerError, UsageError
-from simian_army.core.events import AuditEvent, Phase, target_name
-from simian_army.core.payloads.faults import EndData
-from simian_army.core.payloads.fleet import RequestData
-from simian_army.core.payloads.runs import SkipData
-from simian_army.core.printed_commands import simian
-from simian_army.core.threads import in_background
-from simian_army.core.values import Value, replace
+from simian_army.core.events.event import AuditEvent, Phase, target_name
+from simian_army.core.events.payloads.faults import EndData
+from simian_army.core.events.payloads.fleet import RequestData
+from simian_army.core.events.payloads.runs import SkipData
+from simian_army.core.util.errors import LedgerError, UsageError
+from simian_army.core.util.printed_commands import simian
+from simian_army.core.util.threads import in_background
+from simian_army.core.util.values import Value, replace
 from simian_army.recovery.without_ledger import RevertedFault
 from simian_army.results.phrases import name_list
 from simian_army.results.record import reverted_by

@@ -27,12 +27,12 @@ from simian_army.cli.common.coming import next_run_text
 from simian_army.cli.common.feature_tasks import feature_tasks
 from simian_army.cli.common.mode_text import describe_mode
 from simian_army.config.changes import EVERY, ConfigWatcher
-from simian_army.core.errors import ConfigError, PluginError, SimianError
-from simian_army.core.log import JSON_LINES, warn
-from simian_army.core.printed_commands import simian
-from simian_army.core.text import span
-from simian_army.core.threads import PeriodicTask, on_stop_signals
-from simian_army.core.times import zone_name
+from simian_army.core.util.errors import ConfigError, PluginError, SimianError
+from simian_army.core.util.log import JSON_LINES, warn
+from simian_army.core.util.printed_commands import simian
+from simian_army.core.util.text import span
+from simian_army.core.util.threads import PeriodicTask, on_stop_signals
+from simian_army.core.util.times import zone_name
 from simian_army.monitoring import log
 from simian_army.terminal.agent_log import AgentLog, WrappedStderr
 from simian_army.terminal.options import DEFAULT_CONFIG, ConfigFile, DryRun

@@ -14,7 +14,7 @@ from simian_army.actions.sandbox import Sandbox, open_sandbox, watchdog_in_threa
 from simian_army.app.context import read_config
 from simian_army.cli.console import open_in_browser
 from simian_army.cli.run import AgentProcess
-from simian_army.core.printed_commands import CONFIG_VARIABLE, as_called, kubectl, simian
+from simian_army.core.util.printed_commands import CONFIG_VARIABLE, as_called, kubectl, simian
 from simian_army.monitoring import log
 from simian_army.terminal import output
 

@@ -9,10 +9,10 @@ from simian_army.app.platforms import ConnectedPlatforms, connect
 from simian_army.app.web import named_comparisons, open_web_server
 from simian_army.config.changes import EVERY, ConfigWatcher
 from simian_army.config.load import LoadedConfig, load_for_serving
-from simian_army.core.clock import SystemClock
-from simian_army.core.errors import ConfigError, SimianError
-from simian_army.core.log import warn
-from simian_army.core.threads import stop_on_signals
+from simian_army.core.util.clock import SystemClock
+from simian_army.core.util.errors import ConfigError, SimianError
+from simian_army.core.util.log import warn
+from simian_army.core.util.threads import stop_on_signals
 from simian_army.monitoring import log
 from simian_army.terminal.options import DEFAULT_CONFIG, ConfigFile
 from simian_army.terminal.output import note

@@ -25,13 +25,13 @@ from simian_army.app.watchdog import read_records
 from simian_army.cli.common.coming import Coming, print_coming, read_coming
 from simian_army.cli.common.names import with_short_names
 from simian_army.cli.common.summary_output import headline, print_conditions, print_failures, print_last_run
-from simian_army.core.approvals import PendingApproval, pending_approvals
-from simian_army.core.errors import SimianError
-from simian_army.core.events import AuditEvent, Phase, target_name
-from simian_army.core.payloads.faults import EndData, IntentData
-from simian_army.core.printed_commands import simian
-from simian_army.core.text import one_line
-from simian_army.core.values import Value
+from simian_army.core.events.approvals import PendingApproval, pending_approvals
+from simian_army.core.events.event import AuditEvent, Phase, target_name
+from simian_army.core.events.payloads.faults import EndData, IntentData
+from simian_army.core.util.errors import SimianError
+from simian_army.core.util.printed_commands import simian
+from simian_army.core.util.text import one_line
+from simian_army.core.util.values import Value
 from simian_army.recovery.watchdog.state import BY_RECORD, KnownFault, WatchdogState, known_faults
 from simian_army.results.fleet_summary import FleetSummary, Hold
 from simian_army.results.model import sentence

@@ -8,7 +8,7 @@ from typing import Annotated
 import typer
 
 from simian_army.app.watchdog_process import run_watchdog
-from simian_army.core.threads import on_stop_signals
+from simian_army.core.util.threads import on_stop_signals
 from simian_army.monitoring import log
 from simian_army.monitoring.health import HeartbeatFile
 from simian_army.terminal.options import DEFAULT_CONFIG, ConfigFile, read_config_leniently

@@ -28,15 +28,12 @@ from simian_army.cli.common.denied import describe_denied, print_pauses
 from simian_army.cli.common.names import with_short_names
 from simian_army.cli.common.self_reports import SelfReports
 from simian_army.cli.why_by_hand import check_by_hand, find_by_hand, print_by_hand
-from simian_army.core.attempts import Pause
-from simian_army.core.denial_keys import explain
-from simian_army.core.errors import PlatformError, UsageError
-from simian_army.core.events import BY_INJECT
-from simian_army.core.fault_events import finding_data
-from simian_army.core.model import Decision, Finding, Json, Target
-from simian_army.core.patterns import is_any_of
-from simian_army.core.printed_commands import simian
-from simian_army.core.targets import (
+from simian_army.core.events.attempts import Pause
+from simian_army.core.events.event import BY_INJECT
+from simian_army.core.events.fault_events import finding_data
+from simian_army.core.model.denial_keys import explain
+from simian_army.core.model.entities import Decision, Finding, Json, Target
+from simian_army.core.model.targets import (
     NamedScope,
     describe_selectors,
     find_by_name,
@@ -44,8 +41,11 @@ from simian_army.core.targets import (
     is_called,
     owners_of,
 )
-from simian_army.core.values import Value
-from simian_army.core.waivers import needed_waivers, waive_options
+from simian_army.core.model.waivers import needed_waivers, waive_options
+from simian_army.core.util.errors import PlatformError, UsageError
+from simian_army.core.util.patterns import is_any_of
+from simian_army.core.util.printed_commands import simian
+from simian_army.core.util.values import Value
 from simian_army.engine.decisions.advice import Change, CommandBuilder, has_opted_out, never, nowhere, owned
 from simian_army.engine.decisions.guards import denials
 from simian_army.engine.screen import OPT_IN

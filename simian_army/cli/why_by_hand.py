@@ -11,16 +11,16 @@ from functools import cache
 from simian_army.agent.temporary_monkeys import monkey_of_held_fault
 from simian_army.app.fleet import Fleet
 from simian_army.cli.common.names import with_short_names
-from simian_army.core.by_hand import ByHandLimits
-from simian_army.core.denial_keys import explain
-from simian_army.core.errors import PlatformError, UsageError
-from simian_army.core.events import BY_INJECT
-from simian_army.core.model import Selector, Target
-from simian_army.core.printed_commands import simian
-from simian_army.core.protocols import ConfiguredMonkey
-from simian_army.core.targets import NamedScope
-from simian_army.core.text import span
-from simian_army.core.values import replace
+from simian_army.core.events.event import BY_INJECT
+from simian_army.core.model.denial_keys import explain
+from simian_army.core.model.entities import Selector, Target
+from simian_army.core.model.targets import NamedScope
+from simian_army.core.plugins.by_hand import ByHandLimits
+from simian_army.core.plugins.protocols import ConfiguredMonkey
+from simian_army.core.util.errors import PlatformError, UsageError
+from simian_army.core.util.printed_commands import simian
+from simian_army.core.util.text import span
+from simian_army.core.util.values import replace
 from simian_army.engine.decisions.guards import denials
 from simian_army.forecast.why import WORKLOAD_KINDS, MonkeyAnswer, WhyReport
 from simian_army.terminal import output

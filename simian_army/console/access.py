@@ -19,7 +19,7 @@ from starlette.responses import PlainTextResponse
 from starlette.types import ASGIApp, Message, Receive, Scope, Send
 
 from simian_army.agent.web.server import has_secret, read_body
-from simian_army.core.text import one_line, split_url
+from simian_army.core.util.text import one_line, split_url
 
 LONGEST_REASON = 200  # characters
 

@@ -6,8 +6,8 @@ import threading
 
 from simian_army.actions.approve import approve_run
 from simian_army.console.model import Action, Answer, Console, Visit
-from simian_army.core.approvals import read_approvers
-from simian_army.core.errors import Refused, UsageError
+from simian_army.core.events.approvals import read_approvers
+from simian_army.core.util.errors import Refused, UsageError
 from simian_army.results.pending_runs import PendingRun
 
 _ONE_AT_A_TIME = threading.Lock()

@@ -12,20 +12,20 @@ from datetime import datetime, timedelta
 from simian_army.console.current_callers import has_callers
 from simian_army.console.model import Answer
 from simian_army.console.runs import state_of
-from simian_army.core.backends import Ledger
-from simian_army.core.callers import MAX_INDIRECT, TRAFFIC_FAULTS
-from simian_army.core.errors import UsageError
-from simian_army.core.events import AuditEvent, Phase
-from simian_army.core.fault_events import fault_of
-from simian_army.core.kubernetes.pods import Callers, PodReport
-from simian_army.core.model import Target
-from simian_army.core.payloads.faults import IntentData
-from simian_army.core.payloads.results import OutcomeData
-from simian_army.core.reasons import Code
-from simian_army.core.severity import is_bad_outcome
-from simian_army.core.targets import NamedScope, group_as_target, is_called, resolve
-from simian_army.core.text import join_first, span
-from simian_army.core.values import Value
+from simian_army.core.events.backends import Ledger
+from simian_army.core.events.event import AuditEvent, Phase
+from simian_army.core.events.fault_events import fault_of
+from simian_army.core.events.payloads.faults import IntentData
+from simian_army.core.events.payloads.results import OutcomeData
+from simian_army.core.events.severity import is_bad_outcome
+from simian_army.core.model.callers import MAX_INDIRECT, TRAFFIC_FAULTS
+from simian_army.core.model.entities import Target
+from simian_army.core.model.kubernetes.pods import Callers, PodReport
+from simian_army.core.model.reasons import Code
+from simian_army.core.model.targets import NamedScope, group_as_target, is_called, resolve
+from simian_army.core.util.errors import UsageError
+from simian_army.core.util.text import join_first, span
+from simian_army.core.util.values import Value
 from simian_army.ledger.ledger import SqlLedger
 from simian_army.recovery.watchdog.state import WatchdogState
 from simian_army.results.affected_callers import affected_callers, call_path, describe_path, indirect_callers

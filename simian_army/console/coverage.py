@@ -10,9 +10,9 @@ from markupsafe import Markup
 from simian_army.app.cached_read import CachedRead
 from simian_army.app.coverage import read_coverage
 from simian_army.console.model import Console, View
-from simian_army.core.events import Phase
-from simian_army.core.text import MAX_NAME, one_line
-from simian_army.core.values import Value, replace
+from simian_army.core.events.event import Phase
+from simian_army.core.util.text import MAX_NAME, one_line
+from simian_army.core.util.values import Value, replace
 from simian_army.report import coverage as text
 from simian_army.report.fleet_map import map_of
 from simian_army.report.matrix import matrix_of

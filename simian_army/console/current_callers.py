@@ -6,11 +6,11 @@ from collections import defaultdict
 from collections.abc import Callable, Iterable, Sequence
 from functools import cache
 
-from simian_army.core.events import AuditEvent
-from simian_army.core.fault_events import fault_of
-from simian_army.core.kubernetes.pods import Callers
-from simian_army.core.model import Target
-from simian_army.core.payloads.faults import IntentData
+from simian_army.core.events.event import AuditEvent
+from simian_army.core.events.fault_events import fault_of
+from simian_army.core.events.payloads.faults import IntentData
+from simian_army.core.model.entities import Target
+from simian_army.core.model.kubernetes.pods import Callers
 
 
 def has_callers(intent: AuditEvent) -> bool:

@@ -8,8 +8,8 @@ from functools import partial
 from simian_army.app.dependency_impact import read_dependencies, read_impact
 from simian_army.app.fleet import Fleet
 from simian_army.console.model import Console, View
-from simian_army.core.errors import UsageError
-from simian_army.core.text import MAX_NAME, join_first, one_line
+from simian_army.core.util.errors import UsageError
+from simian_army.core.util.text import MAX_NAME, join_first, one_line
 from simian_army.report import dependency_impact as text
 from simian_army.results.dependency_impact import Impact
 from simian_army.results.resilience.self_reports import CAVEAT

@@ -23,11 +23,11 @@ from simian_army.app.context import Context
 from simian_army.app.halt_sources import open_halts
 from simian_army.app.platforms import connect
 from simian_army.app.watchdog import read_records, uses_secrets
-from simian_army.core.clock import Clock
-from simian_army.core.errors import SimianError
-from simian_army.core.protocols import Platform
-from simian_army.core.threads import in_background
-from simian_army.core.values import Value, replace
+from simian_army.core.plugins.protocols import Platform
+from simian_army.core.util.clock import Clock
+from simian_army.core.util.errors import SimianError
+from simian_army.core.util.threads import in_background
+from simian_army.core.util.values import Value, replace
 from simian_army.ledger.checked_ledger import CheckedLedger
 from simian_army.recovery.watchdog.state import WatchdogState, has_ended
 from simian_army.safety.halts.reader import SourceAnswer, with_earlier_halts

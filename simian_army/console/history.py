@@ -13,12 +13,12 @@ from functools import cache, partial
 from simian_army.console.attribution import affected_targets, is_part_of_name, is_whole_name, read_outcomes
 from simian_army.console.model import Console, View
 from simian_army.console.runs import ShownRun, group_by_run, show_runs
-from simian_army.core.errors import UsageError
-from simian_army.core.events import AuditEvent, Phase
-from simian_army.core.model import Target
-from simian_army.core.targets import LONGEST_NAME, group_as_target
-from simian_army.core.text import quoted, typed
-from simian_army.core.values import Value, replace
+from simian_army.core.events.event import AuditEvent, Phase
+from simian_army.core.model.entities import Target
+from simian_army.core.model.targets import LONGEST_NAME, group_as_target
+from simian_army.core.util.errors import UsageError
+from simian_army.core.util.text import quoted, typed
+from simian_army.core.util.values import Value, replace
 from simian_army.ledger.ledger import SqlLedger
 from simian_army.results.game_day_progress import read_progress
 from simian_army.results.model import EXIT_CODES

@@ -15,18 +15,18 @@ from simian_army.app.cluster import KUBERNETES
 from simian_army.console.model import MAY_NOT_START, Answer, Confirmation, Console, Visit
 from simian_army.console.monkeys import RunButton, read_hold, read_target
 from simian_army.console.runs import NAMED_FAULTS, RunReader
-from simian_army.core.errors import Refused, UsageError
+from simian_army.core.events.payloads.results import OutcomeData
 from simian_army.core.fault_options import FaultOptions
-from simian_army.core.model import Json
-from simian_army.core.needs import Need
-from simian_army.core.operators import parameter_refusal
-from simian_army.core.params import Param, admin_params, code_params, declared_params, find_admin_values, show
-from simian_army.core.payloads.results import OutcomeData
-from simian_army.core.plugins import installed, pick
-from simian_army.core.printed_commands import simian
-from simian_army.core.text import counted, join_first, quoted, span
-from simian_army.core.values import Value
-from simian_army.core.waivers import needed_waivers
+from simian_army.core.model.entities import Json
+from simian_army.core.model.params import Param, admin_params, code_params, declared_params, find_admin_values, show
+from simian_army.core.model.restricted_operators import parameter_refusal
+from simian_army.core.model.unmet_needs import Need
+from simian_army.core.model.waivers import needed_waivers
+from simian_army.core.plugins.discovery import installed, pick
+from simian_army.core.util.errors import Refused, UsageError
+from simian_army.core.util.printed_commands import simian
+from simian_army.core.util.text import counted, join_first, quoted, span
+from simian_army.core.util.values import Value
 from simian_army.engine.decisions.guards import denials
 from simian_army.results.model import sentence
 from simian_army.results.pending_runs import describe_fault_params

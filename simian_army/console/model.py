@@ -14,11 +14,11 @@ from simian_army.app.context import Context, open_context
 from simian_army.app.fleet import Fleet, build_fleet
 from simian_army.console.access import LONGEST_REASON
 from simian_army.console.fleet_state import Readings
-from simian_army.core.errors import Refused, UsageError
-from simian_army.core.printed_commands import simian
-from simian_army.core.text import one_line
-from simian_army.core.values import Value, replace
-from simian_army.core.waivers import WAIVABLE, Waiver
+from simian_army.core.model.waivers import WAIVABLE, Waiver
+from simian_army.core.util.errors import Refused, UsageError
+from simian_army.core.util.printed_commands import simian
+from simian_army.core.util.text import one_line
+from simian_army.core.util.values import Value, replace
 from simian_army.report.model import STATUS_OF_KIND, Status
 from simian_army.results.explanation import Explanation
 from simian_army.results.model import Result

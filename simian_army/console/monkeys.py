@@ -18,17 +18,17 @@ from simian_army.config.monkey_section import MonkeySection
 from simian_army.config.plugin_checks import fault_names
 from simian_army.console.model import Action, Answer, Console, View, Visit
 from simian_army.console.runs import faults_of, state_of
-from simian_army.core.durations import parse_duration
-from simian_army.core.errors import Refused, UsageError
-from simian_army.core.events import Phase, target_name
-from simian_army.core.payloads.faults import IntentData
-from simian_army.core.payloads.findings import FindingData
-from simian_army.core.payloads.fleet import RequestData
-from simian_army.core.plugins import installed
-from simian_army.core.printed_commands import simian
-from simian_army.core.text import quoted
-from simian_army.core.threads import in_background
-from simian_army.core.values import Value
+from simian_army.core.events.event import Phase, target_name
+from simian_army.core.events.payloads.faults import IntentData
+from simian_army.core.events.payloads.findings import FindingData
+from simian_army.core.events.payloads.fleet import RequestData
+from simian_army.core.plugins.discovery import installed
+from simian_army.core.util.durations import parse_duration
+from simian_army.core.util.errors import Refused, UsageError
+from simian_army.core.util.printed_commands import simian
+from simian_army.core.util.text import quoted
+from simian_army.core.util.threads import in_background
+from simian_army.core.util.values import Value
 from simian_army.results.denials import waivers_to_allow
 from simian_army.results.record import RunRecord
 from simian_army.results.view import RunStage, RunView

@@ -25,13 +25,13 @@ from simian_army.console.coverage import MAX_AGE, CoverageSource, map_values
 from simian_army.console.model import Answer, Console, View
 from simian_army.console.runs import RunReader, cached_reader, group_by_run
 from simian_army.console.stopping import ACTIONS, describe_ending
-from simian_army.core.approvals import person_of
-from simian_army.core.events import AuditEvent, Phase
-from simian_army.core.grouping import group_by
-from simian_army.core.payloads.faults import EndData, IntentData
-from simian_army.core.text import counted, join_first, one_line
-from simian_army.core.times import TimeForm, format_time
-from simian_army.core.values import Value, replace
+from simian_army.core.events.approvals import person_of
+from simian_army.core.events.event import AuditEvent, Phase
+from simian_army.core.events.payloads.faults import EndData, IntentData
+from simian_army.core.util.grouping import group_by
+from simian_army.core.util.text import counted, join_first, one_line
+from simian_army.core.util.times import TimeForm, format_time
+from simian_army.core.util.values import Value, replace
 from simian_army.features.gameday.control import state_text
 from simian_army.recovery.watchdog.state import BY_RECORD, KnownFault
 from simian_army.report.model import PeriodReport

@@ -13,10 +13,10 @@ from simian_army.app.actors import LONGEST_NAME
 from simian_army.console.access import LONGEST_REASON
 from simian_army.console.attribution import who_is_behind
 from simian_army.console.model import MAY_NOT_START, Answer, Console, View
-from simian_army.core.errors import SimianError
-from simian_army.core.printed_commands import SHELL_COMMANDS, simian
-from simian_army.core.text import join_first, span
-from simian_army.core.values import Value
+from simian_army.core.util.errors import SimianError
+from simian_army.core.util.printed_commands import SHELL_COMMANDS, simian
+from simian_army.core.util.text import join_first, span
+from simian_army.core.util.values import Value
 from simian_army.features.resilience.report import page as resilience_page
 from simian_army.report.templating import environment, hash_of
 

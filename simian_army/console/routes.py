@@ -31,10 +31,10 @@ from simian_army.console.model import Action, Answer, Console, View, Visit
 from simian_army.console.pages import STATIC, Pages, policy
 from simian_army.console.secret import SECRET, add_secret, is_valid_secret
 from simian_army.console.tickets import read_ticket
-from simian_army.core.errors import Refused, SimianError, UsageError
-from simian_army.core.printed_commands import simian
-from simian_army.core.text import MAX_NAME
-from simian_army.core.threads import in_background
+from simian_army.core.util.errors import Refused, SimianError, UsageError
+from simian_army.core.util.printed_commands import simian
+from simian_army.core.util.text import MAX_NAME
+from simian_army.core.util.threads import in_background
 from simian_army.features.gameday.report import read_report
 from simian_army.features.resilience.actions.workload import patch_yaml
 from simian_army.features.resilience.report import page as resilience_page

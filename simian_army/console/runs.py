@@ -7,9 +7,9 @@ from datetime import datetime
 from functools import lru_cache
 
 from simian_army.console.model import Answer, Console
-from simian_army.core.events import AuditEvent
-from simian_army.core.text import join_first
-from simian_army.core.values import Value, replace
+from simian_army.core.events.event import AuditEvent
+from simian_army.core.util.text import join_first
+from simian_army.core.util.values import Value, replace
 from simian_army.results.model import result
 from simian_army.results.record import RunRecord
 from simian_army.results.view import RunStage, RunView

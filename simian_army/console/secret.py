@@ -12,7 +12,7 @@ from datetime import datetime, timedelta
 from typing import TYPE_CHECKING
 
 from simian_army.app.context import fleet_key
-from simian_army.core.text import whole_number
+from simian_army.core.util.text import whole_number
 
 if TYPE_CHECKING:
     from simian_army.config.load import LoadedConfig

@@ -25,7 +25,7 @@ from simian_army.console.routes import console_app
 from simian_army.console.secret import SECRET, issue_secret
 from simian_army.console.was_it_us import was_it_us_view
 from simian_army.console.workload import workload_view
-from simian_army.core.errors import ConfigError
+from simian_army.core.util.errors import ConfigError
 
 
 @contextmanager

@@ -19,15 +19,15 @@ from simian_army.actions.revert import (
 from simian_army.app.halt_sources import halt_file, open_halts
 from simian_army.console.attribution import namespaces_of
 from simian_army.console.model import Action, Answer, Visit
-from simian_army.core.approvals import pending_approvals
-from simian_army.core.errors import LedgerError, SimianError, UsageError
-from simian_army.core.events import AuditEvent, Phase, target_name
-from simian_army.core.payloads.faults import EndData, IntentData
-from simian_army.core.printed_commands import kubectl
-from simian_army.core.targets import HALT
-from simian_army.core.text import counted, quoted
-from simian_army.core.threads import in_background
-from simian_army.core.values import Value, replace
+from simian_army.core.events.approvals import pending_approvals
+from simian_army.core.events.event import AuditEvent, Phase, target_name
+from simian_army.core.events.payloads.faults import EndData, IntentData
+from simian_army.core.model.targets import HALT
+from simian_army.core.util.errors import LedgerError, SimianError, UsageError
+from simian_army.core.util.printed_commands import kubectl
+from simian_army.core.util.text import counted, quoted
+from simian_army.core.util.threads import in_background
+from simian_army.core.util.values import Value, replace
 from simian_army.recovery.without_ledger import RevertedFault
 from simian_army.results.model import sentence
 from simian_army.results.record import detail_of, reverted_by

@@ -5,7 +5,7 @@ from __future__ import annotations
 import hmac
 from datetime import datetime, timedelta
 
-from simian_army.core.text import whole_number
+from simian_army.core.util.text import whole_number
 
 LIFETIME = timedelta(hours=4)
 """How long a ticket is valid. That covers a long game day, but not the next working day."""

@@ -37,16 +37,16 @@ from simian_army.console.attribution import (
 )
 from simian_army.console.current_callers import find_current_callers
 from simian_army.console.model import Answer, Console, View
-from simian_army.core.durations import parse_duration
-from simian_army.core.errors import LedgerError, PlatformError, SimianError, UsageError
-from simian_army.core.events import AuditEvent
-from simian_army.core.kubernetes.pods import Callers
-from simian_army.core.model import Selector, Target
-from simian_army.core.payloads.findings import FindingData
-from simian_army.core.targets import LONGEST_NAME, NamedScope, describe_selectors
-from simian_army.core.text import quoted, span, typed
-from simian_army.core.times import TimeForm, format_time
-from simian_army.core.values import Value
+from simian_army.core.events.event import AuditEvent
+from simian_army.core.events.payloads.findings import FindingData
+from simian_army.core.model.entities import Selector, Target
+from simian_army.core.model.kubernetes.pods import Callers
+from simian_army.core.model.targets import LONGEST_NAME, NamedScope, describe_selectors
+from simian_army.core.util.durations import parse_duration
+from simian_army.core.util.errors import LedgerError, PlatformError, SimianError, UsageError
+from simian_army.core.util.text import quoted, span, typed
+from simian_army.core.util.times import TimeForm, format_time
+from simian_army.core.util.values import Value
 from simian_army.engine.decisions.guards import denials
 from simian_army.forecast import why
 from simian_army.recovery.watchdog.state import BY_RECORD, known_faults

@@ -25,20 +25,20 @@ from simian_army.console.resilience.button import ResilienceButton
 from simian_army.console.resilience.workload_tests import Plots, is_from_test, latest_tests, read_plots, retests_of
 from simian_army.console.runs import RunReader, cached_reader
 from simian_army.console.workload_state import WorkloadViews
-from simian_army.core.analyses import is_analysed, is_analysis
-from simian_army.core.errors import UsageError
-from simian_army.core.events import AuditEvent, Phase
-from simian_army.core.fault_events import run_of
-from simian_army.core.grouping import group_by
-from simian_army.core.payloads.faults import IntentData
-from simian_army.core.payloads.findings import FindingData
-from simian_army.core.payloads.results import CauseRow
-from simian_army.core.payloads.runs import RunData
-from simian_army.core.plugins import CONFORMITY
-from simian_army.core.printed_commands import for_this_machine
-from simian_army.core.targets import group_as_target
-from simian_army.core.text import one_line, quoted
-from simian_army.core.values import Value, replace
+from simian_army.core.events.analyses import is_analysed, is_analysis
+from simian_army.core.events.event import AuditEvent, Phase
+from simian_army.core.events.fault_events import run_of
+from simian_army.core.events.payloads.faults import IntentData
+from simian_army.core.events.payloads.findings import FindingData
+from simian_army.core.events.payloads.results import CauseRow
+from simian_army.core.events.payloads.runs import RunData
+from simian_army.core.model.targets import group_as_target
+from simian_army.core.plugins.discovery import CONFORMITY
+from simian_army.core.util.errors import UsageError
+from simian_army.core.util.grouping import group_by
+from simian_army.core.util.printed_commands import for_this_machine
+from simian_army.core.util.text import one_line, quoted
+from simian_army.core.util.values import Value, replace
 from simian_army.features.resilience.report.page import HELPERS
 from simian_army.features.summaries.texts import code_text
 from simian_army.features.summaries.workloads import workload_of

@@ -14,8 +14,8 @@ from simian_army.app.workload_history import WorkloadHistory
 from simian_army.app.workload_views import screen_workload, with_halts
 from simian_army.console.coverage import MAX_AGE
 from simian_army.console.model import Console
-from simian_army.core.events import Phase
-from simian_army.core.values import Value, replace
+from simian_army.core.events.event import Phase
+from simian_army.core.util.values import Value, replace
 from simian_army.engine.find import begin_search
 from simian_army.results.failures import FAILURE_PHASES
 from simian_army.results.retest_status import RetestStatus

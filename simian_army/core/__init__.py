@@ -1,1 +1,1 @@
-"""Types and protocols shared by all other packages: targets, faults, decisions, events, marks, clock and errors."""
+"""The types, protocols and helpers that all other packages share."""

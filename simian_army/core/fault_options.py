@@ -11,19 +11,19 @@ from typing import Protocol, Self
 
 from msgspec import field, to_builtins
 
-from simian_army.core.conversion import convert
-from simian_army.core.errors import Refused
-from simian_army.core.model import Evidence, Fault, Json, Mark, Target
-from simian_army.core.packets import PacketCounters
-from simian_army.core.params import ParamProblem, Params, find_blanks, find_problems
-from simian_army.core.partial_drains import DrainedArea
-from simian_army.core.pass_criteria import UNDECLARED, PassCriteria
-from simian_army.core.protocols import FaultKind, Platform
-from simian_army.core.resilience.model import ResilienceReport
-from simian_army.core.resilience.overlaps import FleetProgress
-from simian_army.core.targets import FAIL_OVER, SWEPT
-from simian_army.core.text import span
-from simian_army.core.values import LazyMapping, Value, replace
+from simian_army.core.evidence.packets import PacketCounters
+from simian_army.core.evidence.pass_criteria import UNDECLARED, PassCriteria
+from simian_army.core.model.entities import Evidence, Fault, Json, Mark, Target
+from simian_army.core.model.params import ParamProblem, Params, find_blanks, find_problems
+from simian_army.core.model.partial_drains import DrainedArea
+from simian_army.core.model.resilience.model import ResilienceReport
+from simian_army.core.model.resilience.overlaps import FleetProgress
+from simian_army.core.model.targets import FAIL_OVER, SWEPT
+from simian_army.core.plugins.protocols import FaultKind, Platform
+from simian_army.core.util.conversion import convert
+from simian_army.core.util.errors import Refused
+from simian_army.core.util.text import span
+from simian_army.core.util.values import LazyMapping, Value, replace
 
 _ANY_TARGET = Target("", "", "", "", "", "", None, {})
 

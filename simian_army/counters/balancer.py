@@ -11,11 +11,11 @@ from itertools import accumulate
 
 from msgspec import Struct
 
-from simian_army.core.errors import PlatformError
-from simian_army.core.log import warn
-from simian_army.core.ports.aws import PERIOD, SETTLING
-from simian_army.core.real_work import UserRequests
-from simian_army.core.values import Value, replace
+from simian_army.core.evidence.real_work import UserRequests
+from simian_army.core.plugins.ports.aws import PERIOD, SETTLING
+from simian_army.core.util.errors import PlatformError
+from simian_army.core.util.log import warn
+from simian_army.core.util.values import Value, replace
 from simian_army.counters.request_counts import count_requests, find_current_outage
 from simian_army.counters.request_reader import HISTORY
 from simian_army.counters.samples import Period

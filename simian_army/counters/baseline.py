@@ -8,7 +8,7 @@ from collections.abc import Sequence
 from itertools import accumulate
 from statistics import median_low, quantiles
 
-from simian_army.core.values import Value, replace
+from simian_army.core.util.values import Value, replace
 from simian_army.counters.samples import Period
 from simian_army.counters.scrapes import Count, Scrapes
 from simian_army.results.user_requests import CHANCE, chance_of_at_least

@@ -7,7 +7,7 @@ from collections.abc import Sequence
 from itertools import groupby
 from statistics import median
 
-from simian_army.core.values import Value
+from simian_army.core.util.values import Value
 from simian_army.counters.baseline import DEVIATIONS, Baseline
 from simian_army.counters.samples import Period
 from simian_army.counters.scrapes import Count

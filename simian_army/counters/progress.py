@@ -6,11 +6,11 @@ from collections import defaultdict
 from collections.abc import Iterator, Mapping, Sequence
 from itertools import pairwise
 
-from simian_army.core.errors import PlatformError, UsageError
-from simian_army.core.log import warn
-from simian_army.core.real_work import WorkerProgress
-from simian_army.core.targets import group_as_target
-from simian_army.core.values import Value, replace
+from simian_army.core.evidence.real_work import WorkerProgress
+from simian_army.core.model.targets import group_as_target
+from simian_army.core.util.errors import PlatformError, UsageError
+from simian_army.core.util.log import warn
+from simian_army.core.util.values import Value, replace
 from simian_army.counters.samples import OVERDUE, Period, find_clusters, read_samples, scrape_interval
 from simian_army.counters.waiting import ScrapePending, WaitLimits
 from simian_army.platforms.probe_server import ProbeServer

@@ -10,8 +10,8 @@ import math
 from collections.abc import Iterator, Sequence
 from itertools import takewhile
 
-from simian_army.core.real_work import ErrorTimes, OutageState, RequestGap, UserRequests
-from simian_army.core.values import Value, replace
+from simian_army.core.evidence.real_work import ErrorTimes, OutageState, RequestGap, UserRequests
+from simian_army.core.util.values import Value, replace
 from simian_army.counters.baseline import Baseline
 from simian_army.counters.clumps import find_clumps, has_recurred
 from simian_army.counters.samples import OVERDUE, Period, find_clusters, scrape_interval

@@ -4,10 +4,10 @@ from __future__ import annotations
 
 from collections.abc import Sequence
 
-from simian_army.core.errors import PlatformError, UsageError
-from simian_army.core.log import warn
-from simian_army.core.real_work import UserRequests
-from simian_army.core.values import Value, replace
+from simian_army.core.evidence.real_work import UserRequests
+from simian_army.core.util.errors import PlatformError, UsageError
+from simian_army.core.util.log import warn
+from simian_army.core.util.values import Value, replace
 from simian_army.counters.request_counts import count_requests, find_current_outage
 from simian_army.counters.request_sources import CountedService, RequestSource
 from simian_army.counters.samples import Period, read_samples

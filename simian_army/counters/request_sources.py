@@ -5,9 +5,9 @@ from __future__ import annotations
 import re
 from collections.abc import Mapping
 
-from simian_army.core.real_work import CountedBy
-from simian_army.core.text import quoted
-from simian_army.core.values import Value
+from simian_army.core.evidence.real_work import CountedBy
+from simian_army.core.util.text import quoted
+from simian_army.core.util.values import Value
 from simian_army.counters.waiting import PROXY_TIMEOUT
 from simian_army.platforms.promql import Placeholder, Query, parse
 

@@ -7,7 +7,7 @@ from collections.abc import Iterable, Sequence
 from itertools import pairwise
 from statistics import median_low
 
-from simian_army.core.values import Value
+from simian_army.core.util.values import Value
 from simian_army.platforms.probe_server import ProbeServer
 from simian_army.platforms.prometheus_series import Series, read_matrix
 

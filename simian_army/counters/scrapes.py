@@ -13,7 +13,7 @@ from collections.abc import Container, Sequence
 from itertools import accumulate, pairwise
 from statistics import median_low
 
-from simian_army.core.values import Value
+from simian_army.core.util.values import Value
 from simian_army.counters.samples import OVERDUE, Period
 from simian_army.platforms.prometheus_series import Series
 

@@ -4,8 +4,8 @@ from __future__ import annotations
 
 from msgspec import Struct
 
-from simian_army.core.real_work import UserRequests, WorkerProgress
-from simian_army.core.values import Value, replace
+from simian_army.core.evidence.real_work import UserRequests, WorkerProgress
+from simian_army.core.util.values import Value, replace
 
 SAMPLE_DELAY = 4.0
 """The seconds that a local Prometheus may take to store a scrape."""

@@ -6,7 +6,7 @@ from abc import ABC, abstractmethod
 from types import TracebackType
 from typing import Self
 
-from simian_army.core.values import Value
+from simian_army.core.util.values import Value
 
 
 class EmbeddedServer(ABC):

@@ -12,9 +12,9 @@ from functools import cache, partial
 from http import HTTPStatus
 from typing import TYPE_CHECKING, Any
 
-from simian_army.core.errors import UsageError
-from simian_army.core.printed_commands import installation
-from simian_army.core.values import Value, replace
+from simian_army.core.util.errors import UsageError
+from simian_army.core.util.printed_commands import installation
+from simian_army.core.util.values import Value, replace
 from simian_army.embedded import EmbeddedServer
 from simian_army.embedded.aws_additions import ADDITIONS
 from simian_army.embedded.aws_additions.base import MOTO_LOCK, Addition, HttpAnswer, read_request

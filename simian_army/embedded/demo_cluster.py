@@ -9,7 +9,7 @@ from collections.abc import Iterator
 from contextlib import contextmanager
 from typing import Any
 
-from simian_army.core.resilience.names import TEST_ENV
+from simian_army.core.model.resilience.names import TEST_ENV
 from simian_army.embedded.kube.server import KubeServer
 from simian_army.embedded.resilience.demo_kubelet import DemoKubelet
 

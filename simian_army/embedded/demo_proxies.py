@@ -10,8 +10,8 @@ from types import TracebackType
 from typing import Self
 from urllib.parse import urlsplit
 
-from simian_army.core.clock import SystemClock
-from simian_army.core.values import Value
+from simian_army.core.util.clock import SystemClock
+from simian_army.core.util.values import Value
 from simian_army.embedded.toxiproxy.event_loop import Listener, LoopThread
 from simian_army.embedded.toxiproxy.http_protocol import Reply, Request, serve
 from simian_army.embedded.toxiproxy.server import ToxiServer

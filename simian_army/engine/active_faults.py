@@ -8,9 +8,9 @@ from datetime import timedelta
 
 from msgspec import Struct, field
 
-from simian_army.core.events import HeldFault, Run
-from simian_army.core.model import Fault
-from simian_army.core.reasons import NO_REASON, Code, Reason
+from simian_army.core.events.event import HeldFault, Run
+from simian_army.core.model.entities import Fault
+from simian_army.core.model.reasons import NO_REASON, Code, Reason
 from simian_army.engine.context import EngineContext
 from simian_army.engine.evidence.tracked_fault import TrackedFault
 from simian_army.engine.extension import Hooks

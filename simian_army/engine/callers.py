@@ -5,12 +5,12 @@ from __future__ import annotations
 from collections import defaultdict
 from collections.abc import Collection, Iterator, Mapping, Sequence
 
-from simian_army.core.callers import Caller, KnownCallers, callers_of
-from simian_army.core.kubernetes.pods import pod_group
-from simian_army.core.model import Fault, Selector, Target
-from simian_army.core.protocols import ConfiguredMonkey, Platform
-from simian_army.core.targets import WORKLOAD_KINDS, ObjectReference, group_as_target, owners_of, workloads_in
-from simian_army.core.values import replace
+from simian_army.core.model.callers import Caller, KnownCallers, callers_of
+from simian_army.core.model.entities import Fault, Selector, Target
+from simian_army.core.model.kubernetes.pods import pod_group
+from simian_army.core.model.targets import WORKLOAD_KINDS, ObjectReference, group_as_target, owners_of, workloads_in
+from simian_army.core.plugins.protocols import ConfiguredMonkey, Platform
+from simian_army.core.util.values import replace
 from simian_army.engine.context import CheckContext
 
 HIDDEN_GAP = "some workloads or Services could not be listed"

@@ -4,13 +4,13 @@ from __future__ import annotations
 
 from collections.abc import Callable, Sequence
 
-from simian_army.core.errors import Forbidden
 from simian_army.core.fault_options import BLAST_RADIUS, FaultOptions
-from simian_army.core.kubernetes.capacity import ALL_NODES, PREEMPTS, SCHEDULED_PODS, Replacements, node_loads
-from simian_army.core.model import Target
-from simian_army.core.protocols import ConfiguredMonkey, Scene
-from simian_army.core.targets import is_harmed
-from simian_army.core.values import replace
+from simian_army.core.model.entities import Target
+from simian_army.core.model.kubernetes.capacity import ALL_NODES, PREEMPTS, SCHEDULED_PODS, Replacements, node_loads
+from simian_army.core.model.targets import is_harmed
+from simian_army.core.plugins.protocols import ConfiguredMonkey, Scene
+from simian_army.core.util.errors import Forbidden
+from simian_army.core.util.values import replace
 
 
 def with_capacity(

@@ -10,16 +10,16 @@ from collections.abc import Iterable, Mapping, Sequence
 from datetime import datetime, timedelta
 from functools import partial
 
-from simian_army.core.callers import KnownCallers
-from simian_army.core.errors import PlatformError, Refused
+from simian_army.core.events.origin import cluster_of, seen_from
 from simian_army.core.fault_options import BLAST_RADIUS, TARGET
-from simian_army.core.model import Decision, Fault, Fix, Floor, Health, Selector, Target
-from simian_army.core.optional_methods import ReadsForCheck
-from simian_army.core.origin import cluster_of, seen_from
-from simian_army.core.protocols import ConfiguredMonkey, Guard, Platform, Scene
-from simian_army.core.targets import group_as_target, is_harmed
-from simian_army.core.text import plural
-from simian_army.core.values import replace
+from simian_army.core.model.callers import KnownCallers
+from simian_army.core.model.entities import Decision, Fault, Fix, Floor, Health, Selector, Target
+from simian_army.core.model.targets import group_as_target, is_harmed
+from simian_army.core.plugins.optional_methods import ReadsForCheck
+from simian_army.core.plugins.protocols import ConfiguredMonkey, Guard, Platform, Scene
+from simian_army.core.util.errors import PlatformError, Refused
+from simian_army.core.util.text import plural
+from simian_army.core.util.values import replace
 from simian_army.engine.callers import read_callers
 from simian_army.engine.capacity import with_capacity
 from simian_army.engine.context import CheckContext

@@ -4,13 +4,13 @@ from __future__ import annotations
 
 from contextlib import suppress
 
-from simian_army.core.errors import PlatformError
-from simian_army.core.model import Target
-from simian_army.core.namespaced_names import NAMESPACE, confining_namespace
-from simian_army.core.patterns import Scopes
-from simian_army.core.protocols import ConfiguredMonkey
-from simian_army.core.targets import SHORT_KINDS, is_called
-from simian_army.core.values import replace
+from simian_army.core.model.entities import Target
+from simian_army.core.model.namespaced_names import NAMESPACE, confining_namespace
+from simian_army.core.model.targets import SHORT_KINDS, is_called
+from simian_army.core.plugins.protocols import ConfiguredMonkey
+from simian_army.core.util.errors import PlatformError
+from simian_army.core.util.patterns import Scopes
+from simian_army.core.util.values import replace
 from simian_army.platforms.kubernetes.kinds import KINDS, PLATFORM
 
 

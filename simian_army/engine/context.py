@@ -11,15 +11,15 @@ from collections.abc import Callable, Mapping, Sequence
 from dataclasses import dataclass, field
 from datetime import datetime, timedelta
 
-from simian_army.core.attempts import Attempt
-from simian_army.core.backends import HaltSwitch, Lease, Ledger, Spool
-from simian_army.core.clock import Clock
-from simian_army.core.events import EventFactory
+from simian_army.core.events.attempts import Attempt
+from simian_army.core.events.backends import HaltSwitch, Lease, Ledger, Spool
+from simian_army.core.events.event import EventFactory
 from simian_army.core.fault_options import FaultKinds
-from simian_army.core.kubernetes.pods import Callers
-from simian_army.core.model import Fault, Mark, Target
-from simian_army.core.protocols import ConfiguredMonkey
-from simian_army.core.reasons import Reason
+from simian_army.core.model.entities import Fault, Mark, Target
+from simian_army.core.model.kubernetes.pods import Callers
+from simian_army.core.model.reasons import Reason
+from simian_army.core.plugins.protocols import ConfiguredMonkey
+from simian_army.core.util.clock import Clock
 from simian_army.engine.decisions.guards import Guards
 from simian_army.engine.due_after import DueAfter
 from simian_army.engine.model import FiredRun

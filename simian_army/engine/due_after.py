@@ -10,16 +10,16 @@ from datetime import datetime, timedelta
 
 from msgspec import Struct, field
 
-from simian_army.core.attempts import Attempt
-from simian_army.core.backends import Ledger
-from simian_army.core.errors import AlreadyThere
-from simian_army.core.events import NO_RUN, AuditEvent, EventFactory, Phase
-from simian_army.core.model import Fault, Finding, Target
-from simian_army.core.origin import seen_from
-from simian_army.core.payloads.findings import FindingData
-from simian_army.core.targets import OPTED_IN, OPTED_OUT
-from simian_army.core.times import TimeForm, format_time
-from simian_army.core.values import Value, replace
+from simian_army.core.events.attempts import Attempt
+from simian_army.core.events.backends import Ledger
+from simian_army.core.events.event import NO_RUN, AuditEvent, EventFactory, Phase
+from simian_army.core.events.origin import seen_from
+from simian_army.core.events.payloads.findings import FindingData
+from simian_army.core.model.entities import Fault, Finding, Target
+from simian_army.core.model.targets import OPTED_IN, OPTED_OUT
+from simian_army.core.util.errors import AlreadyThere
+from simian_army.core.util.times import TimeForm, format_time
+from simian_army.core.util.values import Value, replace
 
 NAMED = 20
 """The maximum number of names to include when a ledger event lists the workloads that are due for a fault."""

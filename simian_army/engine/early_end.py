@@ -11,18 +11,18 @@ from collections.abc import Callable, Iterable
 
 from msgspec import Struct, field
 
-from simian_army.core.backends import HaltState, HaltSwitch
-from simian_army.core.clock import Clock
-from simian_army.core.denial_keys import explain
-from simian_army.core.errors import SimianError
-from simian_army.core.events import HeldFault
-from simian_army.core.ledger_outage import MAX_OUTAGE
-from simian_army.core.log import warn
-from simian_army.core.model import Target
-from simian_army.core.protocols import ConfiguredMonkey, Scene
-from simian_army.core.reasons import NO_REASON, Code, Reason
-from simian_army.core.values import replace
-from simian_army.core.waivers import waiving
+from simian_army.core.events.backends import HaltState, HaltSwitch
+from simian_army.core.events.event import HeldFault
+from simian_army.core.events.ledger_outage import MAX_OUTAGE
+from simian_army.core.model.denial_keys import explain
+from simian_army.core.model.entities import Target
+from simian_army.core.model.reasons import NO_REASON, Code, Reason
+from simian_army.core.model.waivers import waiving
+from simian_army.core.plugins.protocols import ConfiguredMonkey, Scene
+from simian_army.core.util.clock import Clock
+from simian_army.core.util.errors import SimianError
+from simian_army.core.util.log import warn
+from simian_army.core.util.values import replace
 from simian_army.engine.callers import reread_callers
 from simian_army.engine.check import allows_fault, check_namespace, find_reach, scopes_of
 from simian_army.engine.context import CheckContext

@@ -13,13 +13,13 @@ from functools import partial
 
 from msgspec import field
 
-from simian_army.core.errors import STOPPING, LedgerError, PlatformError, Refused
-from simian_army.core.events import HeldFault, Run
-from simian_army.core.model import Fault, Target
-from simian_army.core.protocols import ConfiguredMonkey
-from simian_army.core.run_requests import WITHDRAWN
-from simian_army.core.times import format_time
-from simian_army.core.values import Value, replace
+from simian_army.core.events.event import HeldFault, Run
+from simian_army.core.events.request_notes import WITHDRAWN
+from simian_army.core.model.entities import Fault, Target
+from simian_army.core.plugins.protocols import ConfiguredMonkey
+from simian_army.core.util.errors import STOPPING, LedgerError, PlatformError, Refused
+from simian_army.core.util.times import format_time
+from simian_army.core.util.values import Value, replace
 from simian_army.engine.check import check_fault
 from simian_army.engine.context import EngineContext
 from simian_army.engine.extension import unless_stopping

@@ -14,14 +14,14 @@ from functools import partial
 
 from msgspec import Struct
 
-from simian_army.core.errors import PlatformError
-from simian_army.core.events import AuditEvent
-from simian_army.core.fault_evidence import FaultEvidence
-from simian_army.core.kubernetes.pods import PodReport
-from simian_army.core.payloads.results import OutcomeData
-from simian_army.core.reasons import NO_REASON, Reason
-from simian_army.core.threads import in_background, start_thread
-from simian_army.core.values import Value, replace
+from simian_army.core.events.event import AuditEvent
+from simian_army.core.events.payloads.results import OutcomeData
+from simian_army.core.evidence.fault_evidence import FaultEvidence
+from simian_army.core.model.kubernetes.pods import PodReport
+from simian_army.core.model.reasons import NO_REASON, Reason
+from simian_army.core.util.errors import PlatformError
+from simian_army.core.util.threads import in_background, start_thread
+from simian_army.core.util.values import Value, replace
 from simian_army.engine.model import CheckedFault
 from simian_army.measuring.run_measurements import Measured
 

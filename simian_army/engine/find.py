@@ -10,15 +10,15 @@ import hashlib
 from collections.abc import Iterable, Iterator, Sequence
 from contextlib import contextmanager, suppress
 
-from simian_army.core.errors import PlatformError, UsageError
-from simian_army.core.log import warn
-from simian_army.core.model import Selector, Target
-from simian_army.core.protocols import ConfiguredMonkey
-from simian_army.core.resilience.names import RESILIENCE
-from simian_army.core.targets import find_by_name, is_called
-from simian_army.core.text import maybe_quoted, plural
-from simian_army.core.threads import in_background
-from simian_army.core.values import Value, replace
+from simian_army.core.model.entities import Selector, Target
+from simian_army.core.model.resilience.names import RESILIENCE
+from simian_army.core.model.targets import find_by_name, is_called
+from simian_army.core.plugins.protocols import ConfiguredMonkey
+from simian_army.core.util.errors import PlatformError, UsageError
+from simian_army.core.util.log import warn
+from simian_army.core.util.text import maybe_quoted, plural
+from simian_army.core.util.threads import in_background
+from simian_army.core.util.values import Value, replace
 from simian_army.engine.confinement import confine_search, search_around
 from simian_army.engine.conformity.history import add_history
 from simian_army.engine.context import CheckContext

@@ -16,13 +16,13 @@ from contextlib import contextmanager
 from dataclasses import dataclass, field
 from functools import partial
 
-from simian_army.core.backends import Watchdog
-from simian_army.core.errors import NOTHING_CHANGED
-from simian_army.core.events import ENDS, AuditEvent, HeldFault
-from simian_army.core.log import warn
-from simian_army.core.model import Evidence, Health, Target
-from simian_army.core.reasons import NO_REASON, Code, Reason
-from simian_army.core.severity import WITHOUT_EFFECT
+from simian_army.core.events.backends import Watchdog
+from simian_army.core.events.event import ENDS, AuditEvent, HeldFault
+from simian_army.core.events.severity import WITHOUT_EFFECT
+from simian_army.core.model.entities import Evidence, Health, Target
+from simian_army.core.model.reasons import NO_REASON, Code, Reason
+from simian_army.core.util.errors import NOTHING_CHANGED
+from simian_army.core.util.log import warn
 from simian_army.engine.active_faults import ActiveFaults
 from simian_army.engine.context import EngineContext
 from simian_army.engine.early_end import ConsentCheck, SleepDetector

@@ -5,15 +5,15 @@ This is step 7 of a monkey's run (see ``engine.py``).
 
 from __future__ import annotations
 
-from simian_army.core.errors import NOTHING_CHANGED, EvictionRefused, PlatformError, Refused
-from simian_army.core.events import HeldFault, Phase
-from simian_army.core.last_check import providing_last_check
-from simian_army.core.model import Fix
-from simian_army.core.payloads.faults import EffectData
-from simian_army.core.protocols import FaultKind
-from simian_army.core.reasons import NO_REASON, Code, Reason
-from simian_army.core.values import Value
-from simian_army.core.waivers import waiving
+from simian_army.core.events.event import HeldFault, Phase
+from simian_army.core.events.payloads.faults import EffectData
+from simian_army.core.model.entities import Fix
+from simian_army.core.model.reasons import NO_REASON, Code, Reason
+from simian_army.core.model.waivers import waiving
+from simian_army.core.plugins.last_health_check import providing_last_check
+from simian_army.core.plugins.protocols import FaultKind
+from simian_army.core.util.errors import NOTHING_CHANGED, EvictionRefused, PlatformError, Refused
+from simian_army.core.util.values import Value
 from simian_army.engine.context import EngineContext
 from simian_army.engine.hold import FaultHolder
 from simian_army.engine.last_check import RedirectionCheck

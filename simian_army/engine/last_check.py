@@ -4,9 +4,9 @@ from __future__ import annotations
 
 from msgspec import Struct
 
-from simian_army.core.errors import Refused
-from simian_army.core.events import HeldFault, Run
-from simian_army.core.model import Fault
+from simian_army.core.events.event import HeldFault, Run
+from simian_army.core.model.entities import Fault
+from simian_army.core.util.errors import Refused
 from simian_army.engine.hold import FaultHolder
 from simian_army.measuring.sampling import ALREADY_FAILING
 

@@ -6,11 +6,11 @@ measured as a caller, or has a pod cut off too, the errors would be blamed on ho
 
 from __future__ import annotations
 
-from simian_army.core.callers import callers_of
-from simian_army.core.errors import Refused
-from simian_army.core.events import Phase, Run
-from simian_army.core.model import Fault
-from simian_army.core.payloads.faults import IntentData
+from simian_army.core.events.event import Phase, Run
+from simian_army.core.events.payloads.faults import IntentData
+from simian_army.core.model.callers import callers_of
+from simian_army.core.model.entities import Fault
+from simian_army.core.util.errors import Refused
 from simian_army.engine.context import EngineContext
 
 _ADVICE = "so the errors of one fault could be blamed on the other; test them in separate runs"

@@ -5,11 +5,11 @@ from __future__ import annotations
 from collections.abc import Mapping
 
 from simian_army.core.fault_options import BLAST_RADIUS, TARGET, FaultOptions
-from simian_army.core.membership import Membership, PriorMembership
-from simian_army.core.model import Fault, Health
-from simian_army.core.optional_methods import ReportsProblems
-from simian_army.core.protocols import ConfiguredMonkey
-from simian_army.core.targets import STAYS_UP
+from simian_army.core.model.entities import Fault, Health
+from simian_army.core.model.membership import Membership, PriorMembership
+from simian_army.core.model.targets import STAYS_UP
+from simian_army.core.plugins.optional_methods import ReportsProblems
+from simian_army.core.plugins.protocols import ConfiguredMonkey
 from simian_army.engine.context import CheckContext
 
 

@@ -7,20 +7,20 @@ from collections.abc import Mapping, Sequence
 from datetime import datetime
 from operator import attrgetter
 
-from simian_army.core.approvals import PendingApproval
-from simian_army.core.errors import Forbidden
-from simian_army.core.events import Run
-from simian_army.core.fault_events import decision_rows, finding_data
-from simian_army.core.grouping import group_by
-from simian_army.core.model import Decision, Fault, Finding, Fix, Identity, Target
-from simian_army.core.needs import Need
-from simian_army.core.payloads.runs import DeniedRow, IneligibleRow, SelectedRow, SummaryData, WarningRow
-from simian_army.core.printed_commands import how_to_grant
-from simian_army.core.protocols import Scene
-from simian_army.core.resilience.model import ResilienceReport
-from simian_army.core.subjects import Subject
-from simian_army.core.targets import is_harmed
-from simian_army.core.values import Value, replace
+from simian_army.core.events.approvals import PendingApproval
+from simian_army.core.events.event import Run
+from simian_army.core.events.fault_events import decision_rows, finding_data
+from simian_army.core.events.payloads.runs import DeniedRow, IneligibleRow, SelectedRow, SummaryData, WarningRow
+from simian_army.core.model.entities import Decision, Fault, Finding, Fix, Identity, Target
+from simian_army.core.model.resilience.model import ResilienceReport
+from simian_army.core.model.targets import is_harmed
+from simian_army.core.model.tested_workloads import Subject
+from simian_army.core.model.unmet_needs import Need
+from simian_army.core.plugins.protocols import Scene
+from simian_army.core.util.errors import Forbidden
+from simian_army.core.util.grouping import group_by
+from simian_army.core.util.printed_commands import how_to_grant
+from simian_army.core.util.values import Value, replace
 from simian_army.engine.decisions.advice import CommandBuilder, changes
 from simian_army.engine.decisions.guards import denials
 

@@ -5,12 +5,12 @@ from __future__ import annotations
 import math
 from collections.abc import Callable
 
-from simian_army.core.errors import LedgerError, SimianError
-from simian_army.core.events import HeldFault, Phase
-from simian_army.core.model import Evidence, Health, Target
-from simian_army.core.payloads.faults import EffectData, EndData
-from simian_army.core.reasons import Code, Reason
-from simian_army.core.severity import WITHOUT_EFFECT
+from simian_army.core.events.event import HeldFault, Phase
+from simian_army.core.events.payloads.faults import EffectData, EndData
+from simian_army.core.events.severity import WITHOUT_EFFECT
+from simian_army.core.model.entities import Evidence, Health, Target
+from simian_army.core.model.reasons import Code, Reason
+from simian_army.core.util.errors import LedgerError, SimianError
 from simian_army.engine.context import CheckContext
 from simian_army.engine.observe import is_followed
 from simian_army.engine.open_fault import OpenFault

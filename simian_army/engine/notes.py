@@ -5,12 +5,12 @@ from __future__ import annotations
 from collections.abc import Iterator, Mapping, Sequence
 from contextlib import suppress
 
-from simian_army.core.errors import PlatformError
-from simian_army.core.model import Fault
-from simian_army.core.params import describe_params
-from simian_army.core.protocols import ConfiguredMonkey
-from simian_army.core.text import span
-from simian_army.core.values import replace
+from simian_army.core.model.entities import Fault
+from simian_army.core.model.params import describe_params
+from simian_army.core.plugins.protocols import ConfiguredMonkey
+from simian_army.core.util.errors import PlatformError
+from simian_army.core.util.text import span
+from simian_army.core.util.values import replace
 from simian_army.engine.context import CheckContext
 from simian_army.engine.model import CheckedFault
 from simian_army.results.phrases import short_names

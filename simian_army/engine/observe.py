@@ -10,12 +10,12 @@ from collections.abc import Callable
 
 from msgspec import Struct
 
-from simian_army.core.errors import PlatformError
-from simian_army.core.events import HeldFault, Phase
-from simian_army.core.model import Evidence, Fault
-from simian_army.core.payloads.faults import EffectData
-from simian_army.core.protocols import FaultKind
-from simian_army.core.reasons import Code
+from simian_army.core.events.event import HeldFault, Phase
+from simian_army.core.events.payloads.faults import EffectData
+from simian_army.core.model.entities import Evidence, Fault
+from simian_army.core.model.reasons import Code
+from simian_army.core.plugins.protocols import FaultKind
+from simian_army.core.util.errors import PlatformError
 from simian_army.engine.context import CheckContext, EngineContext
 from simian_army.engine.open_fault import OpenFault
 

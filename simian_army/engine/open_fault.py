@@ -6,9 +6,9 @@ import math
 
 from msgspec import Struct, field
 
-from simian_army.core.events import AuditEvent, HeldFault
-from simian_army.core.model import BROKEN, COMPLETED, Evidence, Json
-from simian_army.core.reasons import NO_REASON, Code, Reason
+from simian_army.core.events.event import AuditEvent, HeldFault
+from simian_army.core.model.entities import BROKEN, COMPLETED, Evidence, Json
+from simian_army.core.model.reasons import NO_REASON, Code, Reason
 from simian_army.engine.extension import Hooks
 from simian_army.results.record import AS_PLANNED, RAN_ITS_COURSE, UNDONE, broken_steady_state
 

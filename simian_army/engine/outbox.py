@@ -8,11 +8,11 @@ from collections.abc import Sequence
 
 from msgspec import Struct, field
 
-from simian_army.core.backends import HaltSwitch, Ledger, Spool
-from simian_army.core.errors import AlreadyThere, LedgerError
-from simian_army.core.events import AuditEvent, unique_key
-from simian_army.core.payloads.base import EventData
-from simian_army.core.values import replace
+from simian_army.core.events.backends import HaltSwitch, Ledger, Spool
+from simian_army.core.events.event import AuditEvent, unique_key
+from simian_army.core.events.payloads.base import EventData
+from simian_army.core.util.errors import AlreadyThere, LedgerError
+from simian_army.core.util.values import replace
 
 MAX_WAIT = 0.5
 """Seconds to wait while another thread writes to the ledger. Then new events stay buffered, so a revert never hangs."""

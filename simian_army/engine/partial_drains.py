@@ -10,15 +10,15 @@ from collections import defaultdict
 from collections.abc import Sequence
 from typing import ClassVar
 
-from simian_army.core.denial_keys import explain
-from simian_army.core.grouping import group_by
-from simian_army.core.kubernetes.capacity import PREEMPTS
-from simian_army.core.model import Decision, Fix, Target
-from simian_army.core.partial_drains import PartialDrain
-from simian_army.core.protocols import Guard, Scene
-from simian_army.core.targets import group_label, is_harmed
-from simian_army.core.text import counted, join_first
-from simian_army.core.values import Value, replace
+from simian_army.core.model.denial_keys import explain
+from simian_army.core.model.entities import Decision, Fix, Target
+from simian_army.core.model.kubernetes.capacity import PREEMPTS
+from simian_army.core.model.partial_drains import PartialDrain
+from simian_army.core.model.targets import group_label, is_harmed
+from simian_army.core.plugins.protocols import Guard, Scene
+from simian_army.core.util.grouping import group_by
+from simian_army.core.util.text import counted, join_first
+from simian_army.core.util.values import Value, replace
 from simian_army.engine.decisions.guards import ask_guard, denials
 
 PROBES = "probes"

@@ -8,17 +8,17 @@ from __future__ import annotations
 from collections.abc import Mapping, Sequence
 from datetime import timedelta
 
-from simian_army.core.callers import with_callers
-from simian_army.core.errors import PlatformError, Refused
-from simian_army.core.model import Fault, Health, Target
-from simian_army.core.partial_drains import describe_left_running
-from simian_army.core.protocols import ConfiguredMonkey, Scene
-from simian_army.core.resilience.model import ResilienceReport
-from simian_army.core.resilience.names import RESILIENCE
-from simian_army.core.resilience.routes import HttpRequest
-from simian_army.core.subjects import Subject
-from simian_army.core.targets import STAYS_UP, is_harmed, with_owners, with_workloads
-from simian_army.core.values import replace
+from simian_army.core.model.callers import with_callers
+from simian_army.core.model.entities import Fault, Health, Target
+from simian_army.core.model.partial_drains import describe_left_running
+from simian_army.core.model.resilience.model import ResilienceReport
+from simian_army.core.model.resilience.names import RESILIENCE
+from simian_army.core.model.resilience.routes import HttpRequest
+from simian_army.core.model.targets import STAYS_UP, is_harmed, with_owners, with_workloads
+from simian_army.core.model.tested_workloads import Subject
+from simian_army.core.plugins.protocols import ConfiguredMonkey, Scene
+from simian_army.core.util.errors import PlatformError, Refused
+from simian_army.core.util.values import replace
 from simian_army.engine.check import health_of_groups
 from simian_army.engine.context import CheckContext
 from simian_army.engine.memberships import read_memberships

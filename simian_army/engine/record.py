@@ -9,25 +9,25 @@ from collections.abc import Iterable, Sequence
 from datetime import datetime, timedelta
 from functools import partial
 
-from simian_army.core.approvals import to_event_data
-from simian_army.core.attempts import Attempt
-from simian_army.core.callers import nearest_callers
-from simian_army.core.errors import AlreadyThere, PlatformError, Refused
-from simian_army.core.events import HeldFault, Phase, Run
-from simian_army.core.fault_events import decision_rows, finding_data, intent_data, subjects_data
-from simian_army.core.model import Decision, Fault, Finding, Halt, Mark
-from simian_army.core.optional_methods import is_skipped_by
-from simian_army.core.origin import ClusterPlatform, cluster_of, seen_from
-from simian_army.core.payloads.faults import CheckedData, IntentData
-from simian_army.core.payloads.results import ResilienceData
-from simian_army.core.payloads.runs import FailureData, RunData
-from simian_army.core.printed_commands import for_others
-from simian_army.core.protocols import ConfiguredMonkey, Monkey
-from simian_army.core.server_clock import FRESH, carried_forward
-from simian_army.core.spare import about_fault
-from simian_army.core.subjects import Location
-from simian_army.core.targets import is_harmed
-from simian_army.core.values import replace
+from simian_army.core.events.approvals import to_event_data
+from simian_army.core.events.attempts import Attempt
+from simian_army.core.events.event import HeldFault, Phase, Run
+from simian_army.core.events.fault_events import decision_rows, finding_data, intent_data, subjects_data
+from simian_army.core.events.origin import ClusterPlatform, cluster_of, seen_from
+from simian_army.core.events.payloads.faults import CheckedData, IntentData
+from simian_army.core.events.payloads.results import ResilienceData
+from simian_army.core.events.payloads.runs import FailureData, RunData
+from simian_army.core.model.callers import nearest_callers
+from simian_army.core.model.entities import Decision, Fault, Finding, Halt, Mark
+from simian_army.core.model.server_clock import FRESH, carried_forward
+from simian_army.core.model.spared_days import about_fault
+from simian_army.core.model.targets import is_harmed
+from simian_army.core.model.tested_workloads import Location
+from simian_army.core.plugins.optional_methods import is_skipped_by
+from simian_army.core.plugins.protocols import ConfiguredMonkey, Monkey
+from simian_army.core.util.errors import AlreadyThere, PlatformError, Refused
+from simian_army.core.util.printed_commands import for_others
+from simian_army.core.util.values import replace
 from simian_army.engine.check import history_start, scopes_of
 from simian_army.engine.context import EngineContext
 from simian_army.engine.decisions.guards import ask_guards

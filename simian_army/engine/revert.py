@@ -6,15 +6,15 @@ from collections import defaultdict
 from collections.abc import Callable, Iterable, Sequence
 from typing import Protocol
 
-from simian_army.core.clock import Clock
-from simian_army.core.errors import Forbidden, Gone, PlatformError, SimianError
-from simian_army.core.events import HeldFault, Phase
+from simian_army.core.events.event import HeldFault, Phase
+from simian_army.core.events.origin import confirm_reverts, failed_revert
+from simian_army.core.events.payloads.faults import EndData
 from simian_army.core.fault_options import FaultKinds
-from simian_army.core.model import STEPS, Evidence, Fault
-from simian_army.core.origin import confirm_reverts, failed_revert
-from simian_army.core.payloads.faults import EndData
-from simian_army.core.reasons import NO_REASON, Code, Reason
-from simian_army.core.values import replace
+from simian_army.core.model.entities import STEPS, Evidence, Fault
+from simian_army.core.model.reasons import NO_REASON, Code, Reason
+from simian_army.core.util.clock import Clock
+from simian_army.core.util.errors import Forbidden, Gone, PlatformError, SimianError
+from simian_army.core.util.values import replace
 from simian_army.engine.context import EngineContext
 from simian_army.engine.open_fault import OpenFault, TwoStepRevert
 from simian_army.measuring.exposure import no_traffic

@@ -9,11 +9,11 @@ from collections import Counter
 from collections.abc import Callable, Sequence
 from functools import lru_cache
 
-from simian_army.core.denial_keys import explain
 from simian_army.core.fault_options import FaultOptions
-from simian_army.core.model import Decision, Fault, Target
-from simian_army.core.protocols import ConfiguredMonkey, Scene
-from simian_army.core.text import plural
+from simian_army.core.model.denial_keys import explain
+from simian_army.core.model.entities import Decision, Fault, Target
+from simian_army.core.plugins.protocols import ConfiguredMonkey, Scene
+from simian_army.core.util.text import plural
 from simian_army.engine.context import CheckContext
 from simian_army.engine.decisions.guards import ask_guard
 from simian_army.engine.model import Candidates

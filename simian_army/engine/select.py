@@ -17,12 +17,12 @@ from typing import NamedTuple
 
 from msgspec import field
 
-from simian_army.core.events import Run
-from simian_army.core.grouping import group_by
-from simian_army.core.model import Fault, Finding, Pace, Target
-from simian_army.core.protocols import AnnouncedScope, ConfiguredMonkey
-from simian_army.core.targets import selection_group_of
-from simian_army.core.values import Value, replace
+from simian_army.core.events.event import Run
+from simian_army.core.model.entities import Fault, Finding, Pace, Target
+from simian_army.core.model.targets import selection_group_of
+from simian_army.core.plugins.protocols import AnnouncedScope, ConfiguredMonkey
+from simian_army.core.util.grouping import group_by
+from simian_army.core.util.values import Value, replace
 from simian_army.engine.context import CheckContext, SelectContext
 from simian_army.engine.due_after import Due
 from simian_army.engine.model import Candidates, CheckedFault

@@ -36,17 +36,17 @@ from datetime import datetime, timedelta
 from functools import partial
 from typing import TYPE_CHECKING
 
-from simian_army.core.errors import LedgerError
-from simian_army.core.events import AuditEvent, HeldFault, Phase, Run
-from simian_army.core.fault_events import fault_of, run_of
-from simian_army.core.fault_evidence import GAME_DAY_PROBE
-from simian_army.core.kubernetes.pods import PodSource, PodState
-from simian_army.core.model import Health, Mark, Target
-from simian_army.core.origin import was_injected_elsewhere
-from simian_army.core.payloads.faults import EffectData, EndData
-from simian_army.core.reasons import Code, Reason
-from simian_army.core.severity import is_bad_outcome
-from simian_army.core.values import Value
+from simian_army.core.events.event import AuditEvent, HeldFault, Phase, Run
+from simian_army.core.events.fault_events import fault_of, run_of
+from simian_army.core.events.origin import was_injected_elsewhere
+from simian_army.core.events.payloads.faults import EffectData, EndData
+from simian_army.core.events.severity import is_bad_outcome
+from simian_army.core.evidence.fault_evidence import GAME_DAY_PROBE
+from simian_army.core.model.entities import Health, Mark, Target
+from simian_army.core.model.kubernetes.pods import PodSource, PodState
+from simian_army.core.model.reasons import Code, Reason
+from simian_army.core.util.errors import LedgerError
+from simian_army.core.util.values import Value
 from simian_army.engine.active_faults import ActiveFaults
 from simian_army.engine.early_end import HaltCheck
 from simian_army.engine.evidence.cloud_workloads import CloudWorkloads

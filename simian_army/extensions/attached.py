@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from simian_army.core.events import HeldFault
+from simian_army.core.events.event import HeldFault
 from simian_army.engine.context import EngineContext
 from simian_army.engine.extension import Extension
 from simian_army.engine.hold import FaultHolder

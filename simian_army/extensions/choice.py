@@ -4,7 +4,7 @@ from __future__ import annotations
 
 from msgspec import field
 
-from simian_army.core.values import Value
+from simian_army.core.util.values import Value
 from simian_army.engine.extension import Extension
 from simian_army.engine.hold import FaultHolder
 from simian_army.engine.in_flight import InFlight

@@ -4,8 +4,8 @@ from __future__ import annotations
 
 from collections.abc import Collection, Iterator
 
-from simian_army.core.model import Selector, Target
-from simian_army.core.protocols import Platform
+from simian_army.core.model.entities import Selector, Target
+from simian_army.core.plugins.protocols import Platform
 from simian_army.engine.callers import find_live_pods
 
 MAX_LOOKUPS = 20

@@ -7,19 +7,19 @@ from typing import cast
 
 from msgspec import Struct, field
 
-from simian_army.core.callers import callers_of
-from simian_army.core.denial_keys import explain
-from simian_army.core.errors import PlatformError
-from simian_army.core.events import HeldFault, Phase
-from simian_army.core.fault_evidence import FaultEvidence
-from simian_army.core.kubernetes.pods import PodChange, pod_group
-from simian_army.core.model import Target
-from simian_army.core.packets import INTERRUPTED, PacketCounters, PacketEvidence, UndeclaredCaller
-from simian_army.core.payloads.faults import EffectData
-from simian_army.core.ports.kubernetes import KubernetesCreatePort
-from simian_army.core.protocols import Platform, Scene
-from simian_army.core.reasons import NO_REASON, Code, Reason
-from simian_army.core.values import replace
+from simian_army.core.events.event import HeldFault, Phase
+from simian_army.core.events.payloads.faults import EffectData
+from simian_army.core.evidence.fault_evidence import FaultEvidence
+from simian_army.core.evidence.packets import INTERRUPTED, PacketCounters, PacketEvidence, UndeclaredCaller
+from simian_army.core.model.callers import callers_of
+from simian_army.core.model.denial_keys import explain
+from simian_army.core.model.entities import Target
+from simian_army.core.model.kubernetes.pods import PodChange, pod_group
+from simian_army.core.model.reasons import NO_REASON, Code, Reason
+from simian_army.core.plugins.ports.kubernetes import KubernetesCreatePort
+from simian_army.core.plugins.protocols import Platform, Scene
+from simian_army.core.util.errors import PlatformError
+from simian_army.core.util.values import replace
 from simian_army.engine.callers import read_seen_callers
 from simian_army.engine.decisions.guards import ask_guards, denials
 from simian_army.engine.early_end import MAX_HALT_UNKNOWN

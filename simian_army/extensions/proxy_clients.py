@@ -10,15 +10,15 @@ from typing import cast
 
 from msgspec import field
 
-from simian_army.core.callers import may_name
-from simian_army.core.clock import wait_until
-from simian_army.core.errors import SimianError
-from simian_army.core.kubernetes.pods import PodReport, pod_group
-from simian_army.core.model import Selector, Target
-from simian_army.core.payloads.results import OutcomeData
-from simian_army.core.protocols import Platform
-from simian_army.core.proxy_faults import CallerExposure, ProxyPodFault
-from simian_army.core.values import replace
+from simian_army.core.events.payloads.results import OutcomeData
+from simian_army.core.model.callers import may_name
+from simian_army.core.model.entities import Selector, Target
+from simian_army.core.model.kubernetes.pods import PodReport, pod_group
+from simian_army.core.model.proxy_faults import CallerExposure, ProxyPodFault
+from simian_army.core.plugins.protocols import Platform
+from simian_army.core.util.clock import wait_until
+from simian_army.core.util.errors import SimianError
+from simian_army.core.util.values import replace
 from simian_army.engine.evidence.pod_watch import MAX_NAMES
 from simian_army.engine.extension import Collected
 from simian_army.extensions.attached import Attached

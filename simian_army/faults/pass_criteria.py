@@ -2,10 +2,10 @@
 
 from __future__ import annotations
 
-from simian_army.core.model import Fault
-from simian_army.core.pass_criteria import PassCriteria
-from simian_army.core.ports.toxiproxy import toxic_params, toxics_from_params
-from simian_army.core.values import replace
+from simian_army.core.evidence.pass_criteria import PassCriteria
+from simian_army.core.model.entities import Fault
+from simian_army.core.plugins.ports.toxiproxy import toxic_params, toxics_from_params
+from simian_army.core.util.values import replace
 
 LONGEST_MEASURED_DELAY = 600
 """The longest delay in milliseconds that a direct test request survives: it has 2 s for up to three round trips."""

@@ -6,15 +6,15 @@ from collections import Counter
 from collections.abc import Callable, Collection, Mapping, Sequence
 from datetime import datetime
 
-from simian_army.core.denial_keys import explain
-from simian_army.core.model import Decision, Fault, Selector, Target
-from simian_army.core.plugins import DEFAULT_FAULT
-from simian_army.core.protocols import ConfiguredMonkey, Scene
-from simian_army.core.resilience.names import DEPENDENCY, RESILIENCE, TEST_POD
-from simian_army.core.subjects import REVISION
-from simian_army.core.targets import WORKLOAD_KINDS, group_label, owners_of
-from simian_army.core.times import TimeForm, format_time
-from simian_army.core.values import Value, replace
+from simian_army.core.model.denial_keys import explain
+from simian_army.core.model.entities import Decision, Fault, Selector, Target
+from simian_army.core.model.resilience.names import DEPENDENCY, RESILIENCE, TEST_POD
+from simian_army.core.model.targets import WORKLOAD_KINDS, group_label, owners_of
+from simian_army.core.model.tested_workloads import REVISION
+from simian_army.core.plugins.discovery import DEFAULT_FAULT
+from simian_army.core.plugins.protocols import ConfiguredMonkey, Scene
+from simian_army.core.util.times import TimeForm, format_time
+from simian_army.core.util.values import Value, replace
 from simian_army.engine.conformity.findings import KUBERNETES
 from simian_army.engine.conformity.pod_monkeys import DEFAULT_USE, ReplicaBudget, matcher_of, pod_of
 from simian_army.engine.context import CheckContext

@@ -14,8 +14,8 @@ from math import ceil, inf
 
 from msgspec import Struct, field
 
-from simian_army.core.targets import group_label
-from simian_army.core.values import Value
+from simian_army.core.model.targets import group_label
+from simian_army.core.util.values import Value
 from simian_army.engine.model import Candidates
 from simian_army.forecast.one_run import Forecast
 

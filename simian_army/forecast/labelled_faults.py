@@ -2,8 +2,8 @@
 
 from __future__ import annotations
 
-from simian_army.core.model import Target
-from simian_army.core.plugins import DEFAULT_FAULT
+from simian_army.core.model.entities import Target
+from simian_army.core.plugins.discovery import DEFAULT_FAULT
 
 USUAL_FAULTS = {"chaos": DEFAULT_FAULT, "latency": "service-latency"}
 """The fault that each monkey's own label stands for."""

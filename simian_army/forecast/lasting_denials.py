@@ -6,8 +6,8 @@ from datetime import datetime, timedelta
 
 from msgspec import Struct, field
 
-from simian_army.core.backends import Ledger
-from simian_army.core.model import Fault
+from simian_army.core.events.backends import Ledger
+from simian_army.core.model.entities import Fault
 from simian_army.engine.decisions.guards import denials
 from simian_army.engine.model import CheckedFault
 from simian_army.safety.budget import LATE_START

@@ -8,15 +8,15 @@ from datetime import datetime, timedelta
 
 from msgspec import Struct, field
 
-from simian_army.core.attempts import Attempt
-from simian_army.core.backends import Ledger
-from simian_army.core.events import AuditEvent, Phase, Run
-from simian_army.core.model import Fault, Halt
-from simian_army.core.payloads.base import EventData
-from simian_army.core.payloads.faults import IntentData
-from simian_army.core.payloads.results import OutcomeData
-from simian_army.core.targets import places_of
-from simian_army.core.values import replace
+from simian_army.core.events.attempts import Attempt
+from simian_army.core.events.backends import Ledger
+from simian_army.core.events.event import AuditEvent, Phase, Run
+from simian_army.core.events.payloads.base import EventData
+from simian_army.core.events.payloads.faults import IntentData
+from simian_army.core.events.payloads.results import OutcomeData
+from simian_army.core.model.entities import Fault, Halt
+from simian_army.core.model.targets import places_of
+from simian_army.core.util.values import replace
 from simian_army.forecast.resilience_durations import announced_duration, usual_durations
 
 BEGUN = timedelta(seconds=1)

@@ -10,16 +10,16 @@ from collections.abc import Iterator, Sequence
 from contextlib import suppress
 from typing import TYPE_CHECKING, cast
 
-from simian_army.core.denial_keys import explain
-from simian_army.core.errors import Forbidden, Lacking, NotYet, PlatformError, Refused, Throttled
-from simian_army.core.model import Decision, Fault, Json, Target
-from simian_army.core.needs import ORDER, Need, NeedKind
-from simian_army.core.params import declared_params, show
-from simian_army.core.printed_commands import how_to_grant
-from simian_army.core.protocols import ConfiguredMonkey, Guard, Scene
-from simian_army.core.proxy_faults import RESTART_FAULT, RESTART_USE
-from simian_army.core.text import counted
-from simian_army.core.values import Value, replace
+from simian_army.core.model.denial_keys import explain
+from simian_army.core.model.entities import Decision, Fault, Json, Target
+from simian_army.core.model.params import declared_params, show
+from simian_army.core.model.proxy_faults import RESTART_FAULT, RESTART_USE
+from simian_army.core.model.unmet_needs import ORDER, Need, NeedKind
+from simian_army.core.plugins.protocols import ConfiguredMonkey, Guard, Scene
+from simian_army.core.util.errors import Forbidden, Lacking, NotYet, PlatformError, Refused, Throttled
+from simian_army.core.util.printed_commands import how_to_grant
+from simian_army.core.util.text import counted
+from simian_army.core.util.values import Value, replace
 from simian_army.engine.check import check_scene, guards_for, scene_of
 from simian_army.engine.context import CheckContext
 from simian_army.engine.decisions.advice import CommandBuilder, changes

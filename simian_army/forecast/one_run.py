@@ -9,11 +9,11 @@ from dataclasses import dataclass, field
 from datetime import datetime
 from typing import NamedTuple
 
-from simian_army.core.events import Run
-from simian_army.core.model import Target
-from simian_army.core.protocols import ConfiguredMonkey
-from simian_army.core.targets import SortedTargets
-from simian_army.core.values import Value, replace
+from simian_army.core.events.event import Run
+from simian_army.core.model.entities import Target
+from simian_army.core.model.targets import SortedTargets
+from simian_army.core.plugins.protocols import ConfiguredMonkey
+from simian_army.core.util.values import Value, replace
 from simian_army.engine.check import check_fault
 from simian_army.engine.context import EngineContext
 from simian_army.engine.due_after import Due

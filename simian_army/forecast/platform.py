@@ -9,11 +9,11 @@ from typing import Any
 
 from msgspec import Struct, field
 
-from simian_army.core.errors import PlatformError, Refused
-from simian_army.core.model import Evidence, Fault, Health, Identity, Json, Mark, Selector, Target
-from simian_army.core.protocols import FaultKind, Platform
-from simian_army.core.resilience.model import ResilienceReport
-from simian_army.core.values import Value, replace
+from simian_army.core.model.entities import Evidence, Fault, Health, Identity, Json, Mark, Selector, Target
+from simian_army.core.model.resilience.model import ResilienceReport
+from simian_army.core.plugins.protocols import FaultKind, Platform
+from simian_army.core.util.errors import PlatformError, Refused
+from simian_army.core.util.values import Value, replace
 
 
 class CachedPlatform(Struct):

@@ -8,11 +8,11 @@ from datetime import datetime
 from random import Random
 from typing import ClassVar
 
-from simian_army.core.grouping import group_by
-from simian_army.core.model import Decision, Target
-from simian_army.core.protocols import ConfiguredMonkey, Guard, Scene
-from simian_army.core.targets import SortedTargets, group_label
-from simian_army.core.values import Value, replace
+from simian_army.core.model.entities import Decision, Target
+from simian_army.core.model.targets import SortedTargets, group_label
+from simian_army.core.plugins.protocols import ConfiguredMonkey, Guard, Scene
+from simian_army.core.util.grouping import group_by
+from simian_army.core.util.values import Value, replace
 from simian_army.engine.check import check_fault
 from simian_army.engine.context import EngineContext
 from simian_army.engine.decisions.guards import Guards, denials

@@ -6,10 +6,10 @@ from collections import defaultdict
 from collections.abc import Iterable
 from datetime import timedelta
 
-from simian_army.core.attempts import Attempt
-from simian_army.core.backends import Ledger
-from simian_army.core.events import Phase
-from simian_army.core.payloads.results import ResilienceData
+from simian_army.core.events.attempts import Attempt
+from simian_army.core.events.backends import Ledger
+from simian_army.core.events.event import Phase
+from simian_army.core.events.payloads.results import ResilienceData
 
 SAMPLES = 5
 """The number of recent tests to take the median of, so that one or two interrupted tests do not skew the estimate."""

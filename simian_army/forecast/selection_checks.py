@@ -11,12 +11,12 @@ from datetime import datetime
 from random import Random
 from typing import ClassVar
 
-from simian_army.core.events import Run
-from simian_army.core.grouping import group_by
-from simian_army.core.model import Decision, Fix, Pace, Target
-from simian_army.core.protocols import ConfiguredMonkey, Guard, Scene
-from simian_army.core.targets import selection_group_of
-from simian_army.core.values import Value, replace
+from simian_army.core.events.event import Run
+from simian_army.core.model.entities import Decision, Fix, Pace, Target
+from simian_army.core.model.targets import selection_group_of
+from simian_army.core.plugins.protocols import ConfiguredMonkey, Guard, Scene
+from simian_army.core.util.grouping import group_by
+from simian_army.core.util.values import Value, replace
 from simian_army.engine.model import DRY_RUN
 from simian_army.engine.select import pace_of
 from simian_army.scheduler.pacing import GUARD, Pacing

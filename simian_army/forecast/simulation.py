@@ -10,15 +10,15 @@ from typing import ClassVar, cast
 
 from msgspec import Struct, field
 
-from simian_army.core.backends import HaltState, HaltSwitch, Ledger
-from simian_army.core.events import AuditEvent, EventFactory, Phase, Run
+from simian_army.core.events.backends import HaltState, HaltSwitch, Ledger
+from simian_army.core.events.event import AuditEvent, EventFactory, Phase, Run
 from simian_army.core.fault_options import BLAST_RADIUS, TARGET, FaultKinds, FaultOptions
-from simian_army.core.kubernetes.pods import Callers
-from simian_army.core.model import Decision, Fault, Target
-from simian_army.core.protocols import ConfiguredMonkey, FaultKind, Guard, Scene
-from simian_army.core.resilience.names import LAST_TEST
-from simian_army.core.subjects import REVISION
-from simian_army.core.values import LazyMapping, Value, replace
+from simian_army.core.model.entities import Decision, Fault, Target
+from simian_army.core.model.kubernetes.pods import Callers
+from simian_army.core.model.resilience.names import LAST_TEST
+from simian_army.core.model.tested_workloads import REVISION
+from simian_army.core.plugins.protocols import ConfiguredMonkey, FaultKind, Guard, Scene
+from simian_army.core.util.values import LazyMapping, Value, replace
 from simian_army.engine.check import history_start
 from simian_army.engine.conformity.history import add_history
 from simian_army.engine.context import EngineContext

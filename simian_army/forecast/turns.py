@@ -9,7 +9,7 @@ from heapq import heappop, heappush
 
 from msgspec import Struct, field
 
-from simian_army.core.values import Value
+from simian_army.core.util.values import Value
 from simian_army.safety.budget import late_start
 
 NOTICEABLE = 0.1

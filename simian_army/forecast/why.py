@@ -12,13 +12,13 @@ from itertools import islice
 from random import Random
 from typing import NamedTuple
 
-from simian_army.core.callers import with_callers
-from simian_army.core.errors import PlatformError, Refused, UsageError
-from simian_army.core.model import Decision, Fault, Finding, Selector, Target
-from simian_army.core.origin import cluster_of, seen_from
-from simian_army.core.protocols import ConfiguredMonkey, Guard, Platform, Scene
-from simian_army.core.targets import NamedScope, find_by_name, group_label, is_called, is_whole_group, resolve
-from simian_army.core.values import Value, replace
+from simian_army.core.events.origin import cluster_of, seen_from
+from simian_army.core.model.callers import with_callers
+from simian_army.core.model.entities import Decision, Fault, Finding, Selector, Target
+from simian_army.core.model.targets import NamedScope, find_by_name, group_label, is_called, is_whole_group, resolve
+from simian_army.core.plugins.protocols import ConfiguredMonkey, Guard, Platform, Scene
+from simian_army.core.util.errors import PlatformError, Refused, UsageError
+from simian_army.core.util.values import Value, replace
 from simian_army.engine.check import check_scene, guards_for, history_start, scene_of
 from simian_army.engine.confinement import likely_namespace
 from simian_army.engine.conformity.findings import KUBERNETES

@@ -11,8 +11,8 @@ from subprocess import TimeoutExpired
 
 from msgspec import DecodeError, json
 
-from simian_army.core.clock import Clock, SystemClock
-from simian_army.core.conversion import decode
+from simian_army.core.util.clock import Clock, SystemClock
+from simian_army.core.util.conversion import decode
 from simian_army.injector.connections import closing_abandoned
 from simian_army.injector.messages import LEASE, NAMESPACES, InjectorError, InjectorSpec, InjectorStatus, State
 from simian_army.injector.network import (

@@ -12,7 +12,7 @@ import threading
 from collections.abc import Collection, Iterator
 from contextlib import ExitStack, contextmanager, suppress
 
-from simian_army.core.clock import Clock
+from simian_army.core.util.clock import Clock
 from simian_army.injector.network import ESTABLISHED, TcpSocket, read_tcp_sockets, served_tcp_ports
 
 REPLY_WITHIN = 0.5

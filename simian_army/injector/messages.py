@@ -7,7 +7,7 @@ from typing import Annotated, Literal
 
 from msgspec import Meta, Struct
 
-from simian_army.core.packets import parse_network
+from simian_army.core.evidence.packets import parse_network
 
 COMMAND = ("/usr/bin/python3", "-I", "-m", "simian_army.injector")
 """The chart's admission policy allows only this command."""

@@ -9,7 +9,7 @@ from collections.abc import Iterator
 from contextlib import contextmanager
 from typing import NamedTuple
 
-from simian_army.core.clock import Clock
+from simian_army.core.util.clock import Clock
 from simian_army.injector.messages import LONGEST_DELAY_MS, InjectorError
 
 ROOT = "51a:"

@@ -9,7 +9,7 @@ from __future__ import annotations
 import math
 from collections.abc import Sequence
 
-from simian_army.core.values import Value
+from simian_army.core.util.values import Value
 from simian_army.judge.differences import (
     describe,
     describe_gaps,

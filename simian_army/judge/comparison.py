@@ -10,11 +10,11 @@ from functools import cache, partial
 import msgspec
 from msgspec import Struct, field
 
-from simian_army.core.clock import Clock
-from simian_army.core.errors import SimianError
-from simian_army.core.model import Fault, Json, Target
-from simian_army.core.text import counted
-from simian_army.core.values import Value, replace
+from simian_army.core.model.entities import Fault, Json, Target
+from simian_army.core.util.clock import Clock
+from simian_army.core.util.errors import SimianError
+from simian_army.core.util.text import counted
+from simian_army.core.util.values import Value, replace
 from simian_army.judge.differences import is_number
 from simian_army.judge.judge import Judge
 from simian_army.judge.metrics.chart_samples import History

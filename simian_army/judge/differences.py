@@ -6,7 +6,7 @@ import math
 import operator
 from collections.abc import Iterable, Iterator
 
-from simian_army.core.text import decimal_text
+from simian_army.core.util.text import decimal_text
 from simian_army.judge.intervals import Interval
 from simian_army.judge.model import Metric, Series
 

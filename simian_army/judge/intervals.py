@@ -11,7 +11,7 @@ from collections.abc import Sequence
 from functools import lru_cache
 from itertools import accumulate
 
-from simian_army.core.values import Value
+from simian_army.core.util.values import Value
 
 FEWEST = 7  # a signed-rank test cannot reach 99 % confidence with fewer samples
 EXACT_UP_TO = 30

@@ -20,7 +20,7 @@ import sys
 from collections import Counter, defaultdict
 from collections.abc import Iterable, Iterator, Sequence
 
-from simian_army.core.values import Value, replace
+from simian_army.core.util.values import Value, replace
 from simian_army.judge.baseline import Baseline, baseline
 from simian_army.judge.conclusions import correct_for_chance
 from simian_army.judge.differences import difference, independent_length

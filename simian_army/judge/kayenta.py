@@ -15,8 +15,8 @@ from collections import Counter, defaultdict
 from collections.abc import Collection, Mapping, Sequence
 from typing import Literal
 
-from simian_army.core.text import decimal_text
-from simian_army.core.values import Value, replace
+from simian_army.core.util.text import decimal_text
+from simian_army.core.util.values import Value, replace
 from simian_army.judge.differences import is_number
 from simian_army.judge.model import Judgement, Metric, MetricResult, MetricStatus, Rules, Series, Verdict
 

@@ -8,9 +8,9 @@ from __future__ import annotations
 from collections.abc import Callable
 from datetime import timedelta
 
-from simian_army.core.clock import Clock
-from simian_army.core.errors import LedgerError, UsageError
-from simian_army.core.values import Value, replace
+from simian_army.core.util.clock import Clock
+from simian_army.core.util.errors import LedgerError, UsageError
+from simian_army.core.util.values import Value, replace
 from simian_army.judge.losses.history import HistoryStore
 from simian_army.judge.losses.names import Naming, has_role, name_releases
 from simian_army.judge.losses.totals import add_up

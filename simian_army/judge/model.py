@@ -10,7 +10,7 @@ import math
 from collections.abc import Sequence
 from typing import Literal
 
-from simian_army.core.values import Value
+from simian_army.core.util.values import Value
 
 Role = Literal["guard", "scored", "info"]
 type MetricStatus = Literal["ok", "harmed", "inconclusive", "missing"]

@@ -12,9 +12,9 @@ from collections.abc import Sequence
 from datetime import timedelta
 from functools import partial
 
-from simian_army.core.errors import SimianError, UsageError
-from simian_army.core.text import span
-from simian_army.core.values import Value, replace
+from simian_army.core.util.errors import SimianError, UsageError
+from simian_army.core.util.text import span
+from simian_army.core.util.values import Value, replace
 from simian_army.judge.comparison import ComparisonSettings
 from simian_army.judge.kept_answers import KeptAnswers
 from simian_army.judge.metrics.counters import refuse_counter

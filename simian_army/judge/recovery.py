@@ -9,7 +9,7 @@ from __future__ import annotations
 
 from collections import deque
 
-from simian_army.core.values import Value
+from simian_army.core.util.values import Value
 from simian_army.judge.baseline import Baseline
 from simian_army.judge.differences import difference, margin
 from simian_army.judge.evidence import evidence

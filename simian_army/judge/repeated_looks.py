@@ -20,8 +20,8 @@ from collections.abc import Sequence
 from itertools import pairwise
 from statistics import median
 
-from simian_army.core.text import decimal_text
-from simian_army.core.values import replace
+from simian_army.core.util.text import decimal_text
+from simian_army.core.util.values import replace
 from simian_army.judge.conclusions import OVERCONFIDENCE, MetricConclusion, conclude_metric
 from simian_army.judge.differences import describe_change, difference, differences_in, is_number, margin
 from simian_army.judge.episodes import find_episode

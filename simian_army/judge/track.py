@@ -5,8 +5,8 @@ from __future__ import annotations
 from collections.abc import Sequence
 from typing import cast
 
-from simian_army.core.text import decimal_text
-from simian_army.core.values import replace
+from simian_army.core.util.text import decimal_text
+from simian_army.core.util.values import replace
 from simian_army.judge.baseline import Baseline
 from simian_army.judge.conclusions import MetricConclusion, conclude_metric
 from simian_army.judge.differences import is_number

@@ -9,7 +9,7 @@ import statistics
 from collections.abc import Mapping, Sequence
 from datetime import datetime
 
-from simian_army.core.values import Value, replace
+from simian_army.core.util.values import Value, replace
 from simian_army.judge import kayenta
 from simian_army.judge.judge import judge_series
 from simian_army.judge.losses.history import Entry, HistoryStore

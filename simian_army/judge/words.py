@@ -6,7 +6,7 @@ import math
 import re
 from collections.abc import Mapping, Sequence
 
-from simian_army.core.text import decimal_text, signed_text
+from simian_army.core.util.text import decimal_text, signed_text
 from simian_army.judge.differences import in_units, margin
 from simian_army.judge.model import Metric, MetricStatus
 

@@ -9,13 +9,13 @@ from typing import Any
 
 from msgspec import Struct, field
 
-from simian_army.core.attempts import Attempt
-from simian_army.core.events import ENDS, Phase
-from simian_army.core.model import Halt
-from simian_army.core.payloads.faults import IntentData
-from simian_army.core.payloads.fleet import HaltData
-from simian_army.core.severity import is_bad_outcome
-from simian_army.core.values import replace
+from simian_army.core.events.attempts import Attempt
+from simian_army.core.events.event import ENDS, Phase
+from simian_army.core.events.payloads.faults import IntentData
+from simian_army.core.events.payloads.fleet import HaltData
+from simian_army.core.events.severity import is_bad_outcome
+from simian_army.core.model.entities import Halt
+from simian_army.core.util.values import replace
 from simian_army.ledger.database import Connection, Row
 from simian_army.ledger.fault_tables import FaultKey, read_open_faults, stopped_groups
 from simian_army.ledger.head import Head

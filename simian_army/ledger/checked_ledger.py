@@ -6,9 +6,9 @@ from collections.abc import Collection, Iterable, Sequence
 from datetime import datetime
 from typing import Self
 
-from simian_army.core.attempts import Attempt
-from simian_army.core.events import AuditEvent, Phase
-from simian_army.core.values import replace
+from simian_army.core.events.attempts import Attempt
+from simian_army.core.events.event import AuditEvent, Phase
+from simian_army.core.util.values import replace
 from simian_army.ledger.ledger import SqlLedger
 
 

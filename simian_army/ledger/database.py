@@ -10,8 +10,8 @@ from pathlib import Path
 from typing import Any, ClassVar, Literal
 from urllib.parse import quote, quote_plus
 
-from simian_army.core.errors import AlreadyThere, LedgerError
-from simian_army.core.log import mask_secrets
+from simian_army.core.util.errors import AlreadyThere, LedgerError
+from simian_army.core.util.log import mask_secrets
 
 type Row = dict[str, Any]
 """A row's values by column name."""

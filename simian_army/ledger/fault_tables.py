@@ -12,11 +12,11 @@ from __future__ import annotations
 from collections.abc import Iterable, Sequence
 from contextlib import suppress
 
-from simian_army.core.analyses import WORKLOAD_ANALYSED, is_analysed
-from simian_army.core.attempts import StoppedGroup
-from simian_army.core.errors import LedgerError
-from simian_army.core.events import ENDS, AuditEvent, Phase, owners_by_workload
-from simian_army.core.payloads.results import AnalysisData, OutcomeData
+from simian_army.core.events.analyses import WORKLOAD_ANALYSED, is_analysed
+from simian_army.core.events.attempts import StoppedGroup
+from simian_army.core.events.event import ENDS, AuditEvent, Phase, owners_by_workload
+from simian_army.core.events.payloads.results import AnalysisData, OutcomeData
+from simian_army.core.util.errors import LedgerError
 from simian_army.ledger.database import Connection, Row
 from simian_army.ledger.rows import FaultStep, from_row, step_of
 

@@ -14,11 +14,11 @@ import hashlib
 from collections import Counter
 from collections.abc import Collection, Iterable, Iterator, Sequence
 
-from simian_army.core.events import AuditEvent, Phase
-from simian_army.core.payloads.findings import FindingData, ReferenceData
-from simian_army.core.payloads.runs import SelectedRow, SummaryData
-from simian_army.core.text import counted
-from simian_army.core.values import replace
+from simian_army.core.events.event import AuditEvent, Phase
+from simian_army.core.events.payloads.findings import FindingData, ReferenceData
+from simian_army.core.events.payloads.runs import SelectedRow, SummaryData
+from simian_army.core.util.text import counted
+from simian_army.core.util.values import replace
 from simian_army.ledger.database import Connection, Row
 from simian_army.ledger.rows import canonical_json, from_row
 

@@ -15,10 +15,10 @@ from contextlib import contextmanager
 from enum import Enum, auto
 from pathlib import Path
 
-from simian_army.core.errors import LedgerError
-from simian_army.core.files import beside, lock_file, replace_file
-from simian_army.core.key_ids import key_id
-from simian_army.core.values import Value, replace
+from simian_army.core.util.errors import LedgerError
+from simian_army.core.util.files import beside, lock_file, replace_file
+from simian_army.core.util.key_ids import key_id
+from simian_army.core.util.values import Value, replace
 from simian_army.ledger.keys import FleetKeys
 from simian_army.ledger.rows import canonical_json
 

@@ -11,9 +11,9 @@ from collections.abc import Sequence
 
 from msgspec import Struct
 
-from simian_army.core.key_ids import key_id
-from simian_army.core.payloads.fleet import RotationData
-from simian_army.core.values import Value
+from simian_army.core.events.payloads.fleet import RotationData
+from simian_army.core.util.key_ids import key_id
+from simian_army.core.util.values import Value
 from simian_army.ledger.database import Connection, Row
 from simian_army.ledger.rows import from_row, has_valid_hash
 

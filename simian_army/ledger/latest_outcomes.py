@@ -4,9 +4,9 @@ from __future__ import annotations
 
 from collections.abc import Iterator, Mapping, Sequence
 
-from simian_army.core.events import AuditEvent, Phase
-from simian_army.core.payloads.faults import IntentData
-from simian_army.core.payloads.results import OUTCOME_KEYS, REACHED_KEY, RESULTS_KEY, REVISED
+from simian_army.core.events.event import AuditEvent, Phase
+from simian_army.core.events.payloads.faults import IntentData
+from simian_army.core.events.payloads.results import OUTCOME_KEYS, REACHED_KEY, RESULTS_KEY, REVISED
 from simian_army.ledger.database import Database, Row
 from simian_army.ledger.rows import from_row, read_subject_data
 

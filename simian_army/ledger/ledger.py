@@ -17,16 +17,16 @@ from typing import Self
 
 from msgspec import Struct, field
 
-from simian_army.core.attempts import Attempt
-from simian_army.core.backends import Recheck
-from simian_army.core.errors import LedgerError
-from simian_army.core.events import AuditEvent, Listener, Phase, notify_all, unique_key
-from simian_army.core.files import beside
-from simian_army.core.model import Decision, Halt
-from simian_army.core.payloads.base import AnyData
-from simian_army.core.printed_commands import simian
-from simian_army.core.run_requests import WITHDRAWN
-from simian_army.core.values import replace
+from simian_army.core.events.attempts import Attempt
+from simian_army.core.events.backends import Recheck
+from simian_army.core.events.event import AuditEvent, Listener, Phase, notify_all, unique_key
+from simian_army.core.events.payloads.base import AnyData
+from simian_army.core.events.request_notes import WITHDRAWN
+from simian_army.core.model.entities import Decision, Halt
+from simian_army.core.util.errors import LedgerError
+from simian_army.core.util.files import beside
+from simian_army.core.util.printed_commands import simian
+from simian_army.core.util.values import replace
 from simian_army.ledger.attempts import FaultHistory, find_halt
 from simian_army.ledger.database import Connection, Database, Row
 from simian_army.ledger.fault_tables import (

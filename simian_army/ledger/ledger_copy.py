@@ -5,7 +5,7 @@ from __future__ import annotations
 from collections.abc import Callable, Iterator, Mapping, Sequence
 from contextlib import suppress
 
-from simian_army.core.errors import LedgerError, UsageError
+from simian_army.core.util.errors import LedgerError, UsageError
 from simian_army.ledger.database import Connection, Row
 from simian_army.ledger.head import Head
 from simian_army.ledger.ledger import SqlLedger

@@ -8,11 +8,11 @@ from __future__ import annotations
 
 from contextlib import suppress
 
-from simian_army.core.errors import LedgerError
-from simian_army.core.key_ids import key_id
-from simian_army.core.payloads.fleet import HaltData
-from simian_army.core.printed_commands import simian
-from simian_army.core.values import Value
+from simian_army.core.events.payloads.fleet import HaltData
+from simian_army.core.util.errors import LedgerError
+from simian_army.core.util.key_ids import key_id
+from simian_army.core.util.printed_commands import simian
+from simian_army.core.util.values import Value
 from simian_army.ledger.database import Connection, Row
 from simian_army.ledger.head import Head, HeadCheck, HeadFile, Standing
 from simian_army.ledger.keys import read_rotations

@@ -27,8 +27,8 @@ from typing import Any
 import psycopg
 from psycopg import IsolationLevel
 
-from simian_army.core.clock import Clock, SystemClock
-from simian_army.core.errors import LedgerError
+from simian_army.core.util.clock import Clock, SystemClock
+from simian_army.core.util.errors import LedgerError
 from simian_army.ledger.database import Connection, Database, Row
 from simian_army.ledger.postgres_tls import connect_with_intermediate_cas
 from simian_army.ledger.url import DatabaseUrl

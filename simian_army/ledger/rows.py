@@ -16,16 +16,16 @@ from typing import Any
 
 import msgspec
 
-from simian_army.core.conversion import Decoder, create_decoder
-from simian_army.core.errors import LedgerError
-from simian_army.core.events import AuditEvent, Phase
-from simian_army.core.model import Json
-from simian_army.core.payloads.base import AnyData
-from simian_army.core.payloads.faults import AttemptKeys, IntentData, SubjectKeys
-from simian_army.core.payloads.older_keys import with_todays_guards
-from simian_army.core.printed_commands import simian
-from simian_army.core.severity import is_bad_outcome
-from simian_army.core.values import Value
+from simian_army.core.events.event import AuditEvent, Phase
+from simian_army.core.events.payloads.base import AnyData
+from simian_army.core.events.payloads.faults import AttemptKeys, IntentData, SubjectKeys
+from simian_army.core.events.payloads.older_keys import with_todays_guards
+from simian_army.core.events.severity import is_bad_outcome
+from simian_army.core.model.entities import Json
+from simian_army.core.util.conversion import Decoder, create_decoder
+from simian_army.core.util.errors import LedgerError
+from simian_army.core.util.printed_commands import simian
+from simian_army.core.util.values import Value
 from simian_army.ledger.database import Row
 
 FIRST_PREVIOUS = "0" * 64

@@ -8,7 +8,7 @@ from __future__ import annotations
 
 import re
 
-from simian_army.core.errors import LedgerError
+from simian_army.core.util.errors import LedgerError
 from simian_army.ledger.database import Connection
 
 EVENTS = (

@@ -12,12 +12,12 @@ from contextlib import contextmanager
 from pathlib import Path
 from typing import Any
 
-from simian_army.core.clock import Clock
-from simian_army.core.errors import LedgerError
-from simian_army.core.events import AuditEvent, Phase
-from simian_army.core.files import beside, lock_file, replace_file, sync_folder
-from simian_army.core.payloads.faults import EndData
-from simian_army.core.values import Value
+from simian_army.core.events.event import AuditEvent, Phase
+from simian_army.core.events.payloads.faults import EndData
+from simian_army.core.util.clock import Clock
+from simian_army.core.util.errors import LedgerError
+from simian_army.core.util.files import beside, lock_file, replace_file, sync_folder
+from simian_army.core.util.values import Value
 from simian_army.ledger.rows import canonical_json, from_row, to_row
 
 MAX_SHOWN = 80  # characters of a damaged line in a message

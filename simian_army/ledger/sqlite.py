@@ -10,7 +10,7 @@ from collections.abc import Iterator
 from contextlib import contextmanager, suppress
 from pathlib import Path
 
-from simian_army.core.errors import LedgerError
+from simian_army.core.util.errors import LedgerError
 from simian_army.ledger.database import Connection, Database
 from simian_army.ledger.url import DatabaseUrl
 

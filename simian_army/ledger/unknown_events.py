@@ -5,9 +5,9 @@ Such an event may record harm, so its target gets no faults until its run has an
 
 from __future__ import annotations
 
-from simian_army.core.attempts import StoppedGroup
-from simian_army.core.events import Phase
-from simian_army.core.reasons import Code
+from simian_army.core.events.attempts import StoppedGroup
+from simian_army.core.events.event import Phase
+from simian_army.core.model.reasons import Code
 from simian_army.ledger.database import Connection, Row
 from simian_army.ledger.rows import from_row
 

@@ -9,8 +9,8 @@ from __future__ import annotations
 import re
 from urllib.parse import parse_qsl, quote, unquote
 
-from simian_army.core.errors import LedgerError
-from simian_army.core.values import Value
+from simian_army.core.util.errors import LedgerError
+from simian_army.core.util.values import Value
 
 _SERVER = r"(?:\[[^/?,]+\]|[^/:?,]*)(?::\d*)?"
 _PATTERN = re.compile(

@@ -4,7 +4,7 @@ from __future__ import annotations
 
 from collections.abc import Iterator, Mapping
 
-from simian_army.core.errors import LedgerError
+from simian_army.core.util.errors import LedgerError
 from simian_army.ledger.database import Connection, Row
 from simian_army.ledger.fault_tables import (
     FaultKey,

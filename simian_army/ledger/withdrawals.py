@@ -2,10 +2,10 @@
 
 from __future__ import annotations
 
-from simian_army.core.events import AuditEvent
-from simian_army.core.payloads.base import EventData
-from simian_army.core.payloads.faults import IntentData
-from simian_army.core.run_requests import WITHDRAW, WITHDRAWABLE_UNTIL, note_key
+from simian_army.core.events.event import AuditEvent
+from simian_army.core.events.payloads.base import EventData
+from simian_army.core.events.payloads.faults import IntentData
+from simian_army.core.events.request_notes import WITHDRAW, WITHDRAWABLE_UNTIL, note_key
 from simian_army.ledger.database import Connection
 from simian_army.ledger.rows import from_row
 

@@ -9,13 +9,13 @@ from collections.abc import Collection, Iterator, Sequence
 from contextlib import suppress
 from functools import partial
 
-from simian_army.core.errors import PlatformError
-from simian_army.core.kubernetes.services import selecting_services
-from simian_army.core.model import Json
-from simian_army.core.reasons import Reason
-from simian_army.core.resilience.routes import REQUESTS
-from simian_army.core.targets import OWNER, group_as_target
-from simian_army.core.text import closest, maybe_quoted, quoted
+from simian_army.core.model.entities import Json
+from simian_army.core.model.kubernetes.services import selecting_services
+from simian_army.core.model.reasons import Reason
+from simian_army.core.model.resilience.routes import REQUESTS
+from simian_army.core.model.targets import OWNER, group_as_target
+from simian_army.core.util.errors import PlatformError
+from simian_army.core.util.text import closest, maybe_quoted, quoted
 from simian_army.measuring.owner_limits import TIMEOUT, TOLERANCE, limits_of_workload
 from simian_army.platforms.kubernetes.counted_workloads import PROGRESS, progress_metric
 from simian_army.platforms.kubernetes.declared_dependencies import (

@@ -6,10 +6,10 @@ from collections import defaultdict
 from collections.abc import Iterable, Sequence
 from math import ceil
 
-from simian_army.core.fault_evidence import FailedRequests, ProbeEvidence, RequestError
-from simian_army.core.proxy_faults import RESTART_ADVICE, RESTARTED_ADVICE, CallerExposure, Errors
-from simian_army.core.reasons import Code, Reason
-from simian_army.core.values import replace
+from simian_army.core.evidence.fault_evidence import FailedRequests, ProbeEvidence, RequestError
+from simian_army.core.model.proxy_faults import RESTART_ADVICE, RESTARTED_ADVICE, CallerExposure, Errors
+from simian_army.core.model.reasons import Code, Reason
+from simian_army.core.util.values import replace
 from simian_army.measuring.outages import WINDOW
 from simian_army.measuring.request_stream import RequestStream
 from simian_army.measuring.slow_requests import summarise_times

@@ -8,7 +8,7 @@ from collections.abc import Sequence
 from itertools import takewhile
 from math import inf
 
-from simian_army.core.values import Value
+from simian_army.core.util.values import Value
 from simian_army.results.requests import SentRequest
 
 FAILURES = 3

@@ -4,11 +4,11 @@ from __future__ import annotations
 
 from datetime import timedelta
 
-from simian_army.core.durations import parse_duration
-from simian_army.core.measure_options import REQUEST_TIMEOUT
-from simian_army.core.model import Json
-from simian_army.core.text import quoted
-from simian_army.core.values import Value, replace
+from simian_army.core.model.entities import Json
+from simian_army.core.model.measure_options import REQUEST_TIMEOUT
+from simian_army.core.util.durations import parse_duration
+from simian_army.core.util.text import quoted
+from simian_army.core.util.values import Value, replace
 from simian_army.platforms.kubernetes.facts import ANNOTATIONS, at
 
 TIMEOUT = "simian-army/timeout"

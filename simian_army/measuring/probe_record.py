@@ -6,7 +6,7 @@ from collections.abc import Iterator
 
 from msgspec import Struct, field
 
-from simian_army.core.values import replace
+from simian_army.core.util.values import replace
 from simian_army.measuring.route_rules import RouteCode, RouteVerdict
 from simian_army.results.measurements import Answer, Measurement, ProbeConclusion, Sample, Stage
 from simian_army.results.requests import RequestSecond

@@ -15,11 +15,11 @@ from typing import Protocol, runtime_checkable
 
 from msgspec import Struct, field
 
-from simian_army.core.clock import Clock
-from simian_army.core.fault_evidence import RequestError
-from simian_army.core.reasons import Reason
-from simian_army.core.threads import start_thread
-from simian_army.core.values import Value, replace
+from simian_army.core.evidence.fault_evidence import RequestError
+from simian_army.core.model.reasons import Reason
+from simian_army.core.util.clock import Clock
+from simian_army.core.util.threads import start_thread
+from simian_army.core.util.values import Value, replace
 from simian_army.measuring.owner_limits import DEFAULT_TIMEOUT, NO_LIMITS, OwnerLimits
 from simian_army.results.measurements import Answer, Measure
 from simian_army.results.requests import Pace, Percentiles, RequestTotals, SentRequest, Unit, percentiles

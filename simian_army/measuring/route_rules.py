@@ -13,8 +13,8 @@ from math import ceil, inf
 from operator import attrgetter
 from typing import Literal
 
-from simian_army.core.outbound import DNS, LOCK_FREE_PORTS
-from simian_army.core.values import Value, replace
+from simian_army.core.model.outbound_ports import DNS, LOCK_FREE_PORTS
+from simian_army.core.util.values import Value, replace
 from simian_army.measuring import partial_outage
 from simian_army.measuring.outages import (
     FAILURES,

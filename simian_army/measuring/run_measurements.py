@@ -20,20 +20,20 @@ from typing import cast
 
 from msgspec import Struct, field
 
-from simian_army.core.backends import Ledger
-from simian_army.core.clock import Clock
-from simian_army.core.errors import LedgerError, PlatformError
-from simian_army.core.events import AuditEvent, EventFactory, HeldFault, Phase, Run
-from simian_army.core.fault_evidence import ProbeEvidence
+from simian_army.core.events.backends import Ledger
+from simian_army.core.events.event import AuditEvent, EventFactory, HeldFault, Phase, Run
+from simian_army.core.events.payloads.faults import IntentData
+from simian_army.core.events.payloads.results import OutcomeData, SteadyStateData
+from simian_army.core.events.severity import BAD, INCONCLUSIVE, is_bad_outcome
+from simian_army.core.evidence.fault_evidence import ProbeEvidence
 from simian_army.core.fault_options import FaultKinds
-from simian_army.core.model import Fault, Target
-from simian_army.core.payloads.faults import IntentData
-from simian_army.core.payloads.results import OutcomeData, SteadyStateData
-from simian_army.core.proxy_faults import CallerExposure, ProxyPodFault
-from simian_army.core.reasons import NO_REASON, Code, Reason
-from simian_army.core.severity import BAD, INCONCLUSIVE, is_bad_outcome
-from simian_army.core.threads import Executor
-from simian_army.core.values import Value, replace
+from simian_army.core.model.entities import Fault, Target
+from simian_army.core.model.proxy_faults import CallerExposure, ProxyPodFault
+from simian_army.core.model.reasons import NO_REASON, Code, Reason
+from simian_army.core.util.clock import Clock
+from simian_army.core.util.errors import LedgerError, PlatformError
+from simian_army.core.util.threads import Executor
+from simian_army.core.util.values import Value, replace
 from simian_army.measuring import sampling
 from simian_army.measuring.request_stream import RequestSource, RequestStream, SendsRequests
 from simian_army.measuring.sampling import SteadyStateRecord

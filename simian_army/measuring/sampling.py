@@ -9,13 +9,13 @@ from math import inf
 
 from msgspec import Struct, field
 
-from simian_army.core.events import AuditEvent, EventFactory, Phase, Run
-from simian_army.core.fault_evidence import ProbeEvidence
-from simian_army.core.model import Target
-from simian_army.core.payloads.results import SteadyStateData
-from simian_army.core.proxy_faults import CallerExposure
-from simian_army.core.reasons import NO_REASON, Code, Reason
-from simian_army.core.values import replace
+from simian_army.core.events.event import AuditEvent, EventFactory, Phase, Run
+from simian_army.core.events.payloads.results import SteadyStateData
+from simian_army.core.evidence.fault_evidence import ProbeEvidence
+from simian_army.core.model.entities import Target
+from simian_army.core.model.proxy_faults import CallerExposure
+from simian_army.core.model.reasons import NO_REASON, Code, Reason
+from simian_army.core.util.values import replace
 from simian_army.measuring import baseline, partial_outage
 from simian_army.measuring.exposure import combine_routes, judge_exposure, totals_for_delay, with_requests
 from simian_army.measuring.outages import FAILURES

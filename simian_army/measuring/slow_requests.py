@@ -11,9 +11,9 @@ from statistics import median
 
 from msgspec import Struct, field
 
-from simian_army.core.clock import Clock
-from simian_army.core.delay_times import DelayTimes, Spread
-from simian_army.core.threads import in_background
+from simian_army.core.evidence.delay_times import DelayTimes, Spread
+from simian_army.core.util.clock import Clock
+from simian_army.core.util.threads import in_background
 from simian_army.measuring.request_stream import Response
 from simian_army.measuring.timeline import FaultTimeline
 from simian_army.results.requests import SentRequest

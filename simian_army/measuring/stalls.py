@@ -8,8 +8,8 @@ from contextlib import suppress
 
 from msgspec import Struct, field
 
-from simian_army.core.clock import Clock, SystemClock
-from simian_army.core.threads import start_thread
+from simian_army.core.util.clock import Clock, SystemClock
+from simian_army.core.util.threads import start_thread
 
 HEARTBEAT = 0.1  # seconds
 

@@ -5,9 +5,9 @@ from __future__ import annotations
 from collections.abc import Iterable, Iterator
 from typing import cast, get_args
 
-from simian_army.core.events import ENDS, AuditEvent, Phase
-from simian_army.core.pass_criteria import EffectSource, PassCriteria
-from simian_army.core.payloads.faults import EffectData, EndData, IntentData
+from simian_army.core.events.event import ENDS, AuditEvent, Phase
+from simian_army.core.events.payloads.faults import EffectData, EndData, IntentData
+from simian_army.core.evidence.pass_criteria import EffectSource, PassCriteria
 from simian_army.measuring.timeline import FaultTimeline, Milestone
 from simian_army.results.outcomes import fault_id
 

@@ -6,10 +6,10 @@ from collections.abc import Sequence
 from math import inf
 from typing import Literal
 
+from simian_army.core.evidence.pass_criteria import EffectSource, PassCriteria
 from simian_army.core.fault_options import FaultOptions
-from simian_army.core.model import Fault
-from simian_army.core.pass_criteria import EffectSource, PassCriteria
-from simian_army.core.values import Value, replace
+from simian_army.core.model.entities import Fault
+from simian_army.core.util.values import Value, replace
 from simian_army.results.requests import SentRequest
 
 type Milestone = Literal["intended", "redirecting", "injected", "took effect", "observed", "reverting", "ended"]

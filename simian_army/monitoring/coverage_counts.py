@@ -5,7 +5,7 @@ from __future__ import annotations
 from collections import Counter
 from collections.abc import Mapping
 
-from simian_army.core.values import Value
+from simian_army.core.util.values import Value
 from simian_army.results.coverage import OVERALL_STATES, Coverage
 
 REFRESH = 300.0

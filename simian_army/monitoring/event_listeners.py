@@ -8,9 +8,9 @@ from collections.abc import Sequence
 
 from msgspec import Struct, field
 
-from simian_army.core.backends import Spool
-from simian_army.core.events import AuditEvent, Listener, notify_all
-from simian_army.core.values import Value
+from simian_army.core.events.backends import Spool
+from simian_army.core.events.event import AuditEvent, Listener, notify_all
+from simian_army.core.util.values import Value
 
 REMEMBERED_EVENTS = 10_000
 

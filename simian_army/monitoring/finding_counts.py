@@ -11,10 +11,10 @@ from typing import NamedTuple
 
 from msgspec import Struct, field
 
-from simian_army.core.events import AuditEvent, Phase
-from simian_army.core.payloads.base import TargetRow
-from simian_army.core.payloads.findings import FindingData
-from simian_army.core.payloads.runs import RunData
+from simian_army.core.events.event import AuditEvent, Phase
+from simian_army.core.events.payloads.base import TargetRow
+from simian_army.core.events.payloads.findings import FindingData
+from simian_army.core.events.payloads.runs import RunData
 
 
 class FindingLabels(NamedTuple):

@@ -11,9 +11,9 @@ from pathlib import Path
 
 from msgspec.structs import asdict
 
-from simian_army.core.clock import Clock
-from simian_army.core.files import replace_file
-from simian_army.core.values import Value
+from simian_army.core.util.clock import Clock
+from simian_army.core.util.files import replace_file
+from simian_army.core.util.values import Value
 
 MAX_HEARTBEAT_AGE = 10.0  # seconds; the scheduler has a heartbeat every second
 MAX_FILE_AGE = 60.0  # seconds; longer than the timeout of every request that may delay the next write

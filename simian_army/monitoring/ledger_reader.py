@@ -10,12 +10,12 @@ from datetime import timedelta
 
 from msgspec import Struct, field
 
-from simian_army.core.attempts import Attempt
-from simian_army.core.backends import Ledger
-from simian_army.core.clock import Clock
-from simian_army.core.errors import LedgerError
-from simian_army.core.events import AuditEvent
-from simian_army.core.log import info
+from simian_army.core.events.attempts import Attempt
+from simian_army.core.events.backends import Ledger
+from simian_army.core.events.event import AuditEvent
+from simian_army.core.util.clock import Clock
+from simian_army.core.util.errors import LedgerError
+from simian_army.core.util.log import info
 
 INTERVAL = 2.0  # seconds between two reads
 MAX_ANSWER_AGE = 15.0  # seconds that a result stays valid: a read may take 5 s, and the next may be late too

@@ -10,16 +10,16 @@ from collections import Counter
 from collections.abc import Mapping
 from typing import Any, TextIO
 
-from simian_army.core import log
-from simian_army.core.clock import SystemClock
-from simian_army.core.events import AuditEvent, Phase, target_name
-from simian_army.core.payloads.base import AnyData
-from simian_army.core.payloads.results import ResilienceData
-from simian_army.core.payloads.runs import IneligibleRow, SummaryData
-from simian_army.core.printed_commands import as_called
-from simian_army.core.resilience.model import ResilienceReport
-from simian_army.core.severity import severity_of
-from simian_army.core.times import TimeForm, format_time
+from simian_army.core.events.event import AuditEvent, Phase, target_name
+from simian_army.core.events.payloads.base import AnyData
+from simian_army.core.events.payloads.results import ResilienceData
+from simian_army.core.events.payloads.runs import IneligibleRow, SummaryData
+from simian_army.core.events.severity import severity_of
+from simian_army.core.model.resilience.model import ResilienceReport
+from simian_army.core.util import log
+from simian_army.core.util.clock import SystemClock
+from simian_army.core.util.printed_commands import as_called
+from simian_army.core.util.times import TimeForm, format_time
 from simian_army.results.authors import author_of
 from simian_army.results.model import Result, result
 from simian_army.results.resilience.result import report_result

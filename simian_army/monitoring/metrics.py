@@ -13,10 +13,10 @@ from prometheus_client.exposition import CONTENT_TYPE_PLAIN_0_0_4, generate_late
 from prometheus_client.metrics_core import GaugeMetricFamily, Metric
 from prometheus_client.registry import Collector
 
-from simian_army.core.events import AuditEvent, Phase
-from simian_army.core.payloads.base import AnyData
-from simian_army.core.payloads.results import REVISED, OutcomeData
-from simian_army.core.payloads.runs import RunData, SummaryData
+from simian_army.core.events.event import AuditEvent, Phase
+from simian_army.core.events.payloads.base import AnyData
+from simian_army.core.events.payloads.results import REVISED, OutcomeData
+from simian_army.core.events.payloads.runs import RunData, SummaryData
 from simian_army.monitoring.coverage_counts import CoverageCounts
 from simian_army.monitoring.finding_counts import FindingCounts, FindingLabels
 from simian_army.monitoring.health import AgentStatus, Reply

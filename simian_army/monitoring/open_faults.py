@@ -18,15 +18,15 @@ from typing import NamedTuple
 
 from msgspec import Struct, field
 
-from simian_army.core.analyses import is_analysis
-from simian_army.core.attempts import Attempt
-from simian_army.core.clock import Clock, SystemClock
-from simian_army.core.events import ENDS, AuditEvent, Phase, owners_by_workload, target_name
-from simian_army.core.payloads.faults import EndData, IntentData
-from simian_army.core.payloads.results import AnalysisData, OutcomeData
-from simian_army.core.severity import is_bad_outcome
-from simian_army.core.targets import parse_group
-from simian_army.core.values import Value, replace
+from simian_army.core.events.analyses import is_analysis
+from simian_army.core.events.attempts import Attempt
+from simian_army.core.events.event import ENDS, AuditEvent, Phase, owners_by_workload, target_name
+from simian_army.core.events.payloads.faults import EndData, IntentData
+from simian_army.core.events.payloads.results import AnalysisData, OutcomeData
+from simian_army.core.events.severity import is_bad_outcome
+from simian_army.core.model.targets import parse_group
+from simian_army.core.util.clock import Clock, SystemClock
+from simian_army.core.util.values import Value, replace
 
 MAX_OPEN = 10_000  # the most active faults that are tracked; budgets allow far fewer
 

@@ -10,12 +10,12 @@ from urllib.parse import quote, unquote, urlencode, urlsplit
 
 from msgspec import field
 
-from simian_army.core.clock import Clock
-from simian_army.core.errors import Forbidden, PlatformError
-from simian_army.core.log import mask_secrets
-from simian_army.core.model import Json
-from simian_army.core.text import one_line
-from simian_army.core.values import Value
+from simian_army.core.model.entities import Json
+from simian_army.core.util.clock import Clock
+from simian_army.core.util.errors import Forbidden, PlatformError
+from simian_army.core.util.log import mask_secrets
+from simian_army.core.util.text import one_line
+from simian_army.core.util.values import Value
 
 LIMIT = 1 << 20
 """The default maximum size of a response body, in bytes. The body is held in memory, and a probe needs little data."""
@@ -159,7 +159,7 @@ class ProbeServer(Value):
         return {"Connection": "close", **signed, **signature}
 
     def _exchange(self, method: str, target: str, form: bytes | None, content_type: str = FORM) -> ProbeResponse:
-        from simian_army.core.http_client import HttpClient, HttpError
+        from simian_army.core.util.http_client import HttpClient, HttpError
 
         headers = self._headers(method, target, form, content_type)
         try:

@@ -9,9 +9,9 @@ from typing import Any
 import msgspec
 from msgspec import Struct
 
-from simian_army.core.conversion import create_decoder
-from simian_army.core.errors import PlatformError, UsageError
-from simian_army.core.values import Value, replace
+from simian_army.core.util.conversion import create_decoder
+from simian_army.core.util.errors import PlatformError, UsageError
+from simian_army.core.util.values import Value, replace
 from simian_army.platforms.probe_server import Pairs, ProbeServer
 from simian_army.platforms.promql import described_warnings, post_query
 

@@ -6,9 +6,9 @@ import re
 from collections.abc import Mapping, Sequence
 from typing import TYPE_CHECKING
 
-from simian_army.core.model import Target
-from simian_army.core.text import check_length, quoted, suggest
-from simian_army.core.values import Value
+from simian_army.core.model.entities import Target
+from simian_army.core.util.text import check_length, quoted, suggest
+from simian_army.core.util.values import Value
 
 if TYPE_CHECKING:
     from simian_army.platforms.probe_server import Pairs, ProbeResponse, ProbeServer

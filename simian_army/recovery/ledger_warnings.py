@@ -8,14 +8,14 @@ from datetime import timedelta
 
 from msgspec import Struct, field
 
-from simian_army.core.backends import Ledger
-from simian_army.core.clock import Clock
-from simian_army.core.errors import AlreadyThere, LedgerError
-from simian_army.core.events import NO_RUN, EventFactory, Phase, Run
-from simian_army.core.model import Target
-from simian_army.core.payloads.findings import FindingData
-from simian_army.core.reasons import Code, Reason
-from simian_army.core.values import Value
+from simian_army.core.events.backends import Ledger
+from simian_army.core.events.event import NO_RUN, EventFactory, Phase, Run
+from simian_army.core.events.payloads.findings import FindingData
+from simian_army.core.model.entities import Target
+from simian_army.core.model.reasons import Code, Reason
+from simian_army.core.util.clock import Clock
+from simian_army.core.util.errors import AlreadyThere, LedgerError
+from simian_army.core.util.values import Value
 
 SETTLE = timedelta(seconds=30)
 """How long a change to a fault's tags or annotations may take to appear. AWS tag listings are eventually consistent."""

@@ -11,16 +11,16 @@ from contextlib import suppress
 
 from msgspec import field
 
-from simian_army.core import marks
-from simian_army.core.errors import PlatformError, Refused
-from simian_army.core.events import AuditEvent, Phase, Run
-from simian_army.core.fault_events import fault_of, run_of
-from simian_army.core.model import Fault, Mark, Target
-from simian_army.core.payloads.faults import IntentData
-from simian_army.core.protocols import Platform
-from simian_army.core.text import quoted
-from simian_army.core.times import TimeForm, format_time
-from simian_army.core.values import Value
+from simian_army.core.events.event import AuditEvent, Phase, Run
+from simian_army.core.events.fault_events import fault_of, run_of
+from simian_army.core.events.payloads.faults import IntentData
+from simian_army.core.model import marks
+from simian_army.core.model.entities import Fault, Mark, Target
+from simian_army.core.plugins.protocols import Platform
+from simian_army.core.util.errors import PlatformError, Refused
+from simian_army.core.util.text import quoted
+from simian_army.core.util.times import TimeForm, format_time
+from simian_army.core.util.values import Value
 from simian_army.engine.record import mark_of
 from simian_army.recovery.ledger_warnings import LedgerWarning
 from simian_army.recovery.orphans import MARK, FaultStatus, OrphanedFault, Orphans, run_of_mark

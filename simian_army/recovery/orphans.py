@@ -18,13 +18,13 @@ from collections.abc import Iterable
 from contextlib import suppress
 from enum import StrEnum
 
-from simian_army.core.errors import LedgerError
-from simian_army.core.events import ENDS, AuditEvent, HeldFault, Phase, Run
-from simian_army.core.fault_events import fault_of
-from simian_army.core.model import Fault, Mark
-from simian_army.core.payloads.faults import AdoptionData
-from simian_army.core.reasons import Code, Reason
-from simian_army.core.values import Value, replace
+from simian_army.core.events.event import ENDS, AuditEvent, HeldFault, Phase, Run
+from simian_army.core.events.fault_events import fault_of
+from simian_army.core.events.payloads.faults import AdoptionData
+from simian_army.core.model.entities import Fault, Mark
+from simian_army.core.model.reasons import Code, Reason
+from simian_army.core.util.errors import LedgerError
+from simian_army.core.util.values import Value, replace
 from simian_army.engine.context import EngineContext
 from simian_army.engine.hold import FaultHolder
 from simian_army.recovery.ledger_warnings import LedgerWarning, WarningWriter

@@ -6,12 +6,12 @@ from collections.abc import Collection, Sequence
 from contextlib import suppress
 from datetime import datetime
 
-from simian_army.core.errors import AlreadyThere, LedgerError, SimianError
-from simian_army.core.events import HeldFault, Phase
-from simian_army.core.payloads.faults import EndData
-from simian_army.core.printed_commands import simian
-from simian_army.core.reasons import Code, Reason
-from simian_army.core.values import Value
+from simian_army.core.events.event import HeldFault, Phase
+from simian_army.core.events.payloads.faults import EndData
+from simian_army.core.model.reasons import Code, Reason
+from simian_army.core.util.errors import AlreadyThere, LedgerError, SimianError
+from simian_army.core.util.printed_commands import simian
+from simian_army.core.util.values import Value
 from simian_army.recovery.ledger_warnings import LedgerWarning
 from simian_army.recovery.orphans import RECORD, FaultHistory, FaultStatus, OrphanedFault, Orphans
 from simian_army.recovery.watchdog.record import CheckedRecord, SignedRecords

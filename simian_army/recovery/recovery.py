@@ -13,14 +13,14 @@ from datetime import datetime, timedelta
 
 from msgspec import Struct, field
 
-from simian_army.core.errors import LedgerError, SimianError
-from simian_army.core.events import AuditEvent, HeldFault, Phase
-from simian_army.core.fault_events import fault_of, fleet_of, run_of
-from simian_army.core.origin import was_injected_elsewhere
-from simian_army.core.payloads.faults import AdoptionData, EndData, IntentData
-from simian_army.core.reasons import NO_REASON, Code, Reason
-from simian_army.core.times import TimeForm, format_time
-from simian_army.core.values import replace
+from simian_army.core.events.event import AuditEvent, HeldFault, Phase
+from simian_army.core.events.fault_events import fault_of, fleet_of, run_of
+from simian_army.core.events.origin import was_injected_elsewhere
+from simian_army.core.events.payloads.faults import AdoptionData, EndData, IntentData
+from simian_army.core.model.reasons import NO_REASON, Code, Reason
+from simian_army.core.util.errors import LedgerError, SimianError
+from simian_army.core.util.times import TimeForm, format_time
+from simian_army.core.util.values import replace
 from simian_army.engine.context import EngineContext
 from simian_army.engine.hold import FaultHolder
 from simian_army.engine.in_flight import InFlight

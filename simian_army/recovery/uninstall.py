@@ -6,9 +6,9 @@ from collections.abc import Callable, Sequence
 from functools import partial
 from typing import TYPE_CHECKING
 
-from simian_army.core.clock import Clock, wait_until
-from simian_army.core.errors import SimianError
-from simian_army.core.values import Value
+from simian_army.core.util.clock import Clock, wait_until
+from simian_army.core.util.errors import SimianError
+from simian_army.core.util.values import Value
 from simian_army.recovery.watchdog.kubernetes_secrets import SecretRecordStore
 from simian_army.recovery.without_ledger import LedgerlessRevert, RevertedFault
 

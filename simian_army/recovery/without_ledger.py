@@ -15,17 +15,17 @@ from collections.abc import Callable, Iterator, Mapping
 from concurrent.futures import ThreadPoolExecutor
 from datetime import timedelta
 
-from simian_army.core import marks
-from simian_army.core.clock import Clock
-from simian_army.core.errors import SimianError
+from simian_army.core.events.origin import confirm_reverts, describe_cluster, failed_revert
 from simian_army.core.fault_options import FaultKinds
-from simian_army.core.model import Evidence, Fault, Target
-from simian_army.core.origin import confirm_reverts, describe_cluster, failed_revert
-from simian_army.core.printed_commands import kubectl, simian
-from simian_army.core.protocols import Platform
-from simian_army.core.reasons import Code
-from simian_army.core.times import TimeForm, format_time
-from simian_army.core.values import Value
+from simian_army.core.model import marks
+from simian_army.core.model.entities import Evidence, Fault, Target
+from simian_army.core.model.reasons import Code
+from simian_army.core.plugins.protocols import Platform
+from simian_army.core.util.clock import Clock
+from simian_army.core.util.errors import SimianError
+from simian_army.core.util.printed_commands import kubectl, simian
+from simian_army.core.util.times import TimeForm, format_time
+from simian_army.core.util.values import Value
 from simian_army.engine.revert import verify_revert
 from simian_army.recovery.mark_scan import describe_unverified, scopes_by_platform
 from simian_army.recovery.orphans import MARK, RECORD, OrphanedFault, run_of_mark

@@ -9,10 +9,10 @@ from collections.abc import Iterable, Iterator, Sequence
 from itertools import pairwise
 from xml.etree.ElementTree import Element
 
-from simian_army.core.kubernetes.pods import PodEvent
-from simian_army.core.text import decimal_text
-from simian_army.core.times import TimeForm, format_time
-from simian_army.core.values import Value
+from simian_army.core.model.kubernetes.pods import PodEvent
+from simian_army.core.util.text import decimal_text
+from simian_army.core.util.times import TimeForm, format_time
+from simian_army.core.util.values import Value
 from simian_army.report.model import InjectedFault, MeasuredProbe
 from simian_army.report.words import element, samples_of
 from simian_army.results.measurements import STAGES, Sample, values_in

@@ -6,7 +6,7 @@ from collections.abc import Iterable, Iterator, Sequence
 from math import log10
 from xml.etree.ElementTree import Element
 
-from simian_army.core.values import Value
+from simian_army.core.util.values import Value
 from simian_army.judge.differences import in_units, margin
 from simian_army.judge.losses.totals import Loss
 from simian_army.judge.model import Judgement, Metric, MetricResult, Series

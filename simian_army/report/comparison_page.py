@@ -11,8 +11,8 @@ from typing import Literal
 
 import msgspec
 
-from simian_army.core.text import counted, decimal_text, span
-from simian_army.core.values import Value, replace
+from simian_army.core.util.text import counted, decimal_text, span
+from simian_army.core.util.values import Value, replace
 from simian_army.judge.differences import FURTHEST, in_units, margin
 from simian_army.judge.losses.totals import Losses
 from simian_army.judge.metrics.series import Buckets

@@ -5,8 +5,8 @@ from __future__ import annotations
 from collections import defaultdict
 from collections.abc import Iterator, Mapping, Sequence
 
-from simian_army.core.text import counted, join_first
-from simian_army.core.times import TimeForm, format_time
+from simian_army.core.util.text import counted, join_first
+from simian_army.core.util.times import TimeForm, format_time
 from simian_army.report.model import Status
 from simian_army.results.coverage import (
     MAX_AGE,

@@ -6,8 +6,8 @@ from collections import Counter
 from collections.abc import Iterator, Mapping, Sequence
 from datetime import datetime
 
-from simian_army.core.resilience.dependency_facts import ORIGINAL_COLUMNS
-from simian_army.core.text import age, counted
+from simian_army.core.model.resilience.dependency_facts import ORIGINAL_COLUMNS
+from simian_army.core.util.text import age, counted
 from simian_army.report.model import Status
 from simian_army.results.dependency_impact import Dependent, Impact
 from simian_army.results.resilience.dependency_effects import MAX_OTHERS

@@ -5,7 +5,7 @@ from __future__ import annotations
 from collections import Counter
 from collections.abc import Collection
 
-from simian_army.core.values import Value
+from simian_army.core.util.values import Value
 from simian_army.report.matrix import CELL_SYMBOLS, NOT_EXPECTED, Group, Line, group_by_owner
 from simian_army.results.coverage import NOT_OPTED_IN, PROTECTED, Coverage
 

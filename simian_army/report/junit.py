@@ -7,10 +7,10 @@ from collections.abc import Iterable, Iterator, Sequence
 from datetime import UTC, datetime
 from xml.etree.ElementTree import Element, indent, tostring
 
-from simian_army.core.model import Finding, Target
-from simian_army.core.targets import file_lines_of
-from simian_army.core.text import printable
-from simian_army.core.times import TimeForm, format_time
+from simian_army.core.model.entities import Finding, Target
+from simian_army.core.model.targets import file_lines_of
+from simian_army.core.util.text import printable
+from simian_army.core.util.times import TimeForm, format_time
 from simian_army.report.findings.file_lines import path_in_repository
 from simian_army.report.model import CheckResult, PeriodReport, Report, Section, Status
 from simian_army.report.words import (

@@ -6,10 +6,10 @@ import re
 from collections.abc import Iterable, Iterator, Sequence
 from datetime import datetime
 
-from simian_army.core.payloads.findings import FindingData
-from simian_army.core.subjects import Subject
-from simian_army.core.text import join_first, printable
-from simian_army.core.times import TimeForm, format_time, zone_name
+from simian_army.core.events.payloads.findings import FindingData
+from simian_army.core.model.tested_workloads import Subject
+from simian_army.core.util.text import join_first, printable
+from simian_army.core.util.times import TimeForm, format_time, zone_name
 from simian_army.report import coverage as coverage_text
 from simian_army.report.charts import Axis, limits_in_sight
 from simian_army.report.findings.recorded import TargetProblems, split_info

@@ -5,9 +5,9 @@ from __future__ import annotations
 from collections import Counter
 from collections.abc import Sequence
 
-from simian_army.core.grouping import group_by
-from simian_army.core.text import counted, one_line
-from simian_army.core.values import Value
+from simian_army.core.util.grouping import group_by
+from simian_army.core.util.text import counted, one_line
+from simian_army.core.util.values import Value
 from simian_army.report.coverage import NO_OWNER, cell_text, overall_text
 from simian_army.results.coverage import (
     OVERALL_STATES,

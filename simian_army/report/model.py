@@ -12,11 +12,11 @@ from typing import Literal
 
 from msgspec import field
 
-from simian_army.core.kubernetes.pods import PodEvent
-from simian_army.core.model import Json
-from simian_army.core.resilience.model import ResilienceReport
-from simian_army.core.subjects import Location, Subject
-from simian_army.core.values import Value
+from simian_army.core.model.entities import Json
+from simian_army.core.model.kubernetes.pods import PodEvent
+from simian_army.core.model.resilience.model import ResilienceReport
+from simian_army.core.model.tested_workloads import Location, Subject
+from simian_army.core.util.values import Value
 from simian_army.judge.model import Judgement, MetricStatus, Verdict
 from simian_army.report.findings.recorded import TargetProblems
 from simian_army.results.coverage import Coverage

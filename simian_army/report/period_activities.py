@@ -5,10 +5,10 @@ from __future__ import annotations
 from collections.abc import Iterator, Mapping
 from datetime import datetime
 
-from simian_army.core.events import AuditEvent, Phase, target_name
-from simian_army.core.payloads.findings import FindingData
-from simian_army.core.payloads.runs import RunData
-from simian_army.core.targets import group_as_target
+from simian_army.core.events.event import AuditEvent, Phase, target_name
+from simian_army.core.events.payloads.findings import FindingData
+from simian_army.core.events.payloads.runs import RunData
+from simian_army.core.model.targets import group_as_target
 from simian_army.ledger.ledger import SqlLedger
 from simian_army.report.findings.recorded import is_settled, problems_in
 from simian_army.report.model import STATUS_OF_KIND, BrokenRule, Conformity, PastGameDay

@@ -15,18 +15,18 @@ from operator import attrgetter
 
 from msgspec import Struct, field
 
-from simian_army.core.attempts import Pause
-from simian_army.core.events import AuditEvent, Phase
-from simian_army.core.grouping import group_by
-from simian_army.core.payloads.findings import WriteOffData
-from simian_army.core.payloads.results import ResilienceData
-from simian_army.core.payloads.runs import RunData, SummaryData
-from simian_army.core.printed_commands import simian
-from simian_army.core.resilience.model import ResilienceReport
-from simian_army.core.subjects import Location, Subject, is_other_cluster, name_with_cluster
-from simian_army.core.text import join_first
-from simian_army.core.times import TimeForm, fleet_zone, format_time
-from simian_army.core.values import Value, replace
+from simian_army.core.events.attempts import Pause
+from simian_army.core.events.event import AuditEvent, Phase
+from simian_army.core.events.payloads.findings import WriteOffData
+from simian_army.core.events.payloads.results import ResilienceData
+from simian_army.core.events.payloads.runs import RunData, SummaryData
+from simian_army.core.model.resilience.model import ResilienceReport
+from simian_army.core.model.tested_workloads import Location, Subject, is_other_cluster, name_with_cluster
+from simian_army.core.util.grouping import group_by
+from simian_army.core.util.printed_commands import simian
+from simian_army.core.util.text import join_first
+from simian_army.core.util.times import TimeForm, fleet_zone, format_time
+from simian_army.core.util.values import Value, replace
 from simian_army.ledger.latest_outcomes import find_latest_tests
 from simian_army.ledger.ledger import SqlLedger
 from simian_army.report.coverage import STATUS_OF_STATE, untested_text

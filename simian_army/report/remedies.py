@@ -10,14 +10,14 @@ from collections import defaultdict
 from collections.abc import Iterable, Iterator, Mapping, Sequence
 from datetime import datetime
 
-from simian_army.core.analyses import is_analysis
-from simian_army.core.events import AuditEvent, EventFactory, Phase, Run, target_name
-from simian_army.core.grouping import group_by
-from simian_army.core.payloads.faults import EndData, IntentData
-from simian_army.core.payloads.findings import FindingData
-from simian_army.core.payloads.results import AnalysisData, OutcomeData
-from simian_army.core.subjects import name_with_cluster
-from simian_army.core.values import replace
+from simian_army.core.events.analyses import is_analysis
+from simian_army.core.events.event import AuditEvent, EventFactory, Phase, Run, target_name
+from simian_army.core.events.payloads.faults import EndData, IntentData
+from simian_army.core.events.payloads.findings import FindingData
+from simian_army.core.events.payloads.results import AnalysisData, OutcomeData
+from simian_army.core.model.tested_workloads import name_with_cluster
+from simian_army.core.util.grouping import group_by
+from simian_army.core.util.values import replace
 from simian_army.ledger.ledger import SqlLedger
 from simian_army.report.model import Cause, Occurrence, Recurrence
 from simian_army.results.failures import WRITTEN_OFF, read_analyses

@@ -6,9 +6,9 @@ from collections import Counter
 from collections.abc import Sequence
 from xml.etree.ElementTree import Element
 
-from simian_army.core.grouping import group_by
-from simian_army.core.kubernetes.pods import PodChange, PodEvent
-from simian_army.core.times import TimeForm, format_time
+from simian_army.core.model.kubernetes.pods import PodChange, PodEvent
+from simian_army.core.util.grouping import group_by
+from simian_army.core.util.times import TimeForm, format_time
 from simian_army.report.charts import (
     HEIGHT,
     Axis,

@@ -10,19 +10,19 @@ from math import inf
 import msgspec
 
 from simian_army.agent.resilience import BY_COMMAND
-from simian_army.core.backends import Ledger
-from simian_army.core.conversion import convert
-from simian_army.core.events import AuditEvent, Phase, target_name
-from simian_army.core.grouping import group_by
-from simian_army.core.payloads.base import AnyData, EventData
-from simian_army.core.payloads.faults import EffectData
-from simian_army.core.payloads.findings import FindingData
-from simian_army.core.payloads.runs import RunData
-from simian_army.core.reasons import Code
-from simian_army.core.resilience.model import ResilienceTest
-from simian_army.core.subjects import Location, Subject
-from simian_army.core.text import counted, join_first, span
-from simian_army.core.values import replace
+from simian_army.core.events.backends import Ledger
+from simian_army.core.events.event import AuditEvent, Phase, target_name
+from simian_army.core.events.payloads.base import AnyData, EventData
+from simian_army.core.events.payloads.faults import EffectData
+from simian_army.core.events.payloads.findings import FindingData
+from simian_army.core.events.payloads.runs import RunData
+from simian_army.core.model.reasons import Code
+from simian_army.core.model.resilience.model import ResilienceTest
+from simian_army.core.model.tested_workloads import Location, Subject
+from simian_army.core.util.conversion import convert
+from simian_army.core.util.grouping import group_by
+from simian_army.core.util.text import counted, join_first, span
+from simian_army.core.util.values import replace
 from simian_army.judge.model import Judgement
 from simian_army.report.findings.recorded import problems_in
 from simian_army.report.model import (

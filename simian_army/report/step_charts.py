@@ -7,9 +7,9 @@ from datetime import datetime
 from itertools import pairwise
 from xml.etree.ElementTree import Element
 
-from simian_army.core.grouping import group_by
-from simian_army.core.times import TimeForm, format_time
-from simian_army.core.values import Value, replace
+from simian_army.core.util.grouping import group_by
+from simian_army.core.util.times import TimeForm, format_time
+from simian_army.core.util.values import Value, replace
 from simian_army.report.charts import HEIGHT, Axis, axis_around, box, drawing, fault_bars, lasted
 from simian_army.report.model import MeasuredProbe, Report, Section
 from simian_army.report.words import samples_of

@@ -9,8 +9,8 @@ from functools import cache
 
 from jinja2 import ChoiceLoader, Environment, PackageLoader, StrictUndefined
 
-from simian_army.core.text import printable
-from simian_army.core.times import TimeForm, format_time, zone_name
+from simian_army.core.util.text import printable
+from simian_army.core.util.times import TimeForm, format_time, zone_name
 from simian_army.report.model import Status
 
 SIGNS: Mapping[Status, str] = {"passed": "✓", "failed": "✗", "inconclusive": "?", "skipped": "-"}

@@ -10,13 +10,13 @@ from collections.abc import Iterable, Iterator, Mapping, Sequence
 from datetime import datetime, timedelta
 from xml.etree.ElementTree import Element
 
-from simian_army.core.events import Phase
-from simian_army.core.model import Json
-from simian_army.core.printed_commands import simian
-from simian_army.core.subjects import Location, Subject
-from simian_army.core.text import counted, join_first, printable, span
-from simian_army.core.times import TimeForm, format_time
-from simian_army.core.values import Value
+from simian_army.core.events.event import Phase
+from simian_army.core.model.entities import Json
+from simian_army.core.model.tested_workloads import Location, Subject
+from simian_army.core.util.printed_commands import simian
+from simian_army.core.util.text import counted, join_first, printable, span
+from simian_army.core.util.times import TimeForm, format_time
+from simian_army.core.util.values import Value
 from simian_army.judge.model import Judgement, MetricResult
 from simian_army.report.model import (
     Cause,

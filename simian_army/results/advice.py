@@ -4,9 +4,9 @@ from __future__ import annotations
 
 from collections.abc import Iterable, Iterator
 
-from simian_army.core.causes import FailureCause
-from simian_army.core.printed_commands import SHELL_COMMANDS, simian
-from simian_army.core.text import join_first
+from simian_army.core.evidence.causes import FailureCause
+from simian_army.core.util.printed_commands import SHELL_COMMANDS, simian
+from simian_army.core.util.text import join_first
 from simian_army.results.explanation import Advice
 
 TO_MEASURE = Advice(

@@ -4,9 +4,9 @@ from __future__ import annotations
 
 from collections.abc import Iterable, Mapping, Sequence
 
-from simian_army.core.events import AuditEvent, Phase
-from simian_army.core.payloads.faults import IntentData
-from simian_army.core.payloads.results import OutcomeData
+from simian_army.core.events.event import AuditEvent, Phase
+from simian_army.core.events.payloads.faults import IntentData
+from simian_army.core.events.payloads.results import OutcomeData
 
 
 def affected_callers(events: Iterable[AuditEvent]) -> frozenset[str]:

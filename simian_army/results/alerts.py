@@ -7,9 +7,9 @@ from __future__ import annotations
 
 from collections.abc import Sequence
 
-from simian_army.core.alerts import AlertChange, AlertResult
-from simian_army.core.reasons import Code
-from simian_army.core.values import Value, replace
+from simian_army.core.evidence.alerts import AlertChange, AlertResult
+from simian_army.core.model.reasons import Code
+from simian_army.core.util.values import Value, replace
 from simian_army.results.explanation import Advice, Explanation
 from simian_army.results.measurements import Answer
 from simian_army.results.model import Result, result, sentence

@@ -5,10 +5,10 @@ from __future__ import annotations
 from collections.abc import Collection, Sequence
 from datetime import datetime
 
-from simian_army.core.analyses import WORKLOAD_ANALYSED
-from simian_army.core.events import AuditEvent, EventFactory, Phase, Run, owners_by_workload
-from simian_army.core.payloads.results import AnalysisData, CauseRow, OutcomeData
-from simian_army.core.severity import is_bad_outcome
+from simian_army.core.events.analyses import WORKLOAD_ANALYSED
+from simian_army.core.events.event import AuditEvent, EventFactory, Phase, Run, owners_by_workload
+from simian_army.core.events.payloads.results import AnalysisData, CauseRow, OutcomeData
+from simian_army.core.events.severity import is_bad_outcome
 from simian_army.ledger.ledger import SqlLedger
 from simian_army.results.closures import closed_workloads
 from simian_army.results.waits import read_waits

@@ -4,9 +4,9 @@ from __future__ import annotations
 
 from collections.abc import Iterable
 
-from simian_army.core.events import AuditEvent, Phase
-from simian_army.core.payloads.fleet import HaltData
-from simian_army.core.remote_user import UNKNOWN_USER, unknown_user
+from simian_army.core.events.event import AuditEvent, Phase
+from simian_army.core.events.payloads.fleet import HaltData
+from simian_army.core.util.remote_user import UNKNOWN_USER, unknown_user
 
 
 def author_of(event: AuditEvent) -> str:

@@ -4,9 +4,9 @@ from __future__ import annotations
 
 from collections.abc import Iterable, Iterator, Mapping
 
-from simian_army.core.payloads.faults import EndData
-from simian_army.core.proxy_faults import PROXY_POD_FAULTS, CallerExposure, Errors
-from simian_army.core.reasons import Code
+from simian_army.core.events.payloads.faults import EndData
+from simian_army.core.model.proxy_faults import PROXY_POD_FAULTS, CallerExposure, Errors
+from simian_army.core.model.reasons import Code
 from simian_army.results.real_work import measured_workloads
 from simian_army.results.record import HARM, FaultRecord, RunRecord
 

@@ -4,10 +4,10 @@ from __future__ import annotations
 
 from collections.abc import Sequence
 
-from simian_army.core.causes import CauseCode, FailureCause
-from simian_army.core.model import Target
-from simian_army.core.printed_commands import is_kind, kubectl, simian
-from simian_army.core.targets import group_as_target
+from simian_army.core.evidence.causes import CauseCode, FailureCause
+from simian_army.core.model.entities import Target
+from simian_army.core.model.targets import group_as_target
+from simian_army.core.util.printed_commands import is_kind, kubectl, simian
 from simian_army.results.cloud_causes import cloud_advice
 from simian_army.results.explanation import Advice
 from simian_army.results.phrases import short_names

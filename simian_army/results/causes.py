@@ -5,9 +5,10 @@ from __future__ import annotations
 import re
 from collections.abc import Iterator, Sequence
 
-from simian_army.core.causes import CauseCode, FailureCause
-from simian_army.core.fault_evidence import FaultEvidence, WorkloadEvidence
-from simian_army.core.kubernetes.pod_problems import (
+from simian_army.core.evidence.causes import CauseCode, FailureCause
+from simian_army.core.evidence.fault_evidence import FaultEvidence, WorkloadEvidence
+from simian_army.core.evidence.real_work import WorkerProgress
+from simian_army.core.model.kubernetes.pod_problems import (
     CONFIG_ERROR,
     IMAGE_ERRORS,
     START_ERRORS,
@@ -16,10 +17,9 @@ from simian_army.core.kubernetes.pod_problems import (
     WarningEvent,
     WorkloadProblems,
 )
-from simian_army.core.kubernetes.pods import KILLED
-from simian_army.core.real_work import WorkerProgress
-from simian_army.core.text import counted, join_first
-from simian_army.core.values import Value, replace
+from simian_army.core.model.kubernetes.pods import KILLED
+from simian_army.core.util.text import counted, join_first
+from simian_army.core.util.values import Value, replace
 from simian_army.results.cloud_causes import cloud_causes
 from simian_army.results.explanation import UNKNOWN
 from simian_army.results.observations import Observation, Rank, most_telling, pod_subject, quote

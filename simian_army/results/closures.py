@@ -5,11 +5,11 @@ from __future__ import annotations
 import sys
 from collections.abc import Iterable
 
-from simian_army.core.backends import Ledger
-from simian_army.core.events import AuditEvent, Phase
-from simian_army.core.payloads.findings import WriteOffData
-from simian_army.core.payloads.results import OutcomeData
-from simian_army.core.retests import Retest
+from simian_army.core.events.backends import Ledger
+from simian_army.core.events.event import AuditEvent, Phase
+from simian_army.core.events.payloads.findings import WriteOffData
+from simian_army.core.events.payloads.results import OutcomeData
+from simian_army.core.evidence.retests import Retest
 from simian_army.results.failures import WRITTEN_OFF, FailureLog, without_revised
 from simian_army.results.outcomes import workload_results
 

@@ -5,11 +5,11 @@ from __future__ import annotations
 import re
 from collections.abc import Iterator, Sequence
 
-from simian_army.core.causes import CauseCode, FailureCause
-from simian_army.core.cloud_problems import CloudProblems, StoppedTask
-from simian_army.core.fault_evidence import WorkloadEvidence
-from simian_army.core.kubernetes.pods import PodReport
-from simian_army.core.printed_commands import aws, kubectl
+from simian_army.core.evidence.causes import CauseCode, FailureCause
+from simian_army.core.evidence.cloud_problems import CloudProblems, StoppedTask
+from simian_army.core.evidence.fault_evidence import WorkloadEvidence
+from simian_army.core.model.kubernetes.pods import PodReport
+from simian_army.core.util.printed_commands import aws, kubectl
 from simian_army.results.explanation import Advice
 from simian_army.results.phrases import short_names
 

@@ -13,14 +13,14 @@ from typing import Any, Literal
 
 from msgspec import to_builtins
 
-from simian_army.core.fault_evidence import PARTLY_MEASURED
-from simian_army.core.model import Target
-from simian_army.core.resilience.experiments import Experiment
-from simian_army.core.resilience.model import VerifiedPatch
-from simian_army.core.resilience.names import DEPENDENCY, SHUTDOWN, STARTUP
-from simian_army.core.subjects import IMAGES, REVISION, Subject
-from simian_army.core.text import counted
-from simian_army.core.values import Value, replace
+from simian_army.core.evidence.fault_evidence import PARTLY_MEASURED
+from simian_army.core.model.entities import Target
+from simian_army.core.model.resilience.experiments import Experiment
+from simian_army.core.model.resilience.model import VerifiedPatch
+from simian_army.core.model.resilience.names import DEPENDENCY, SHUTDOWN, STARTUP
+from simian_army.core.model.tested_workloads import IMAGES, REVISION, Subject
+from simian_army.core.util.text import counted
+from simian_army.core.util.values import Value, replace
 from simian_army.results.explanation import Explanation
 from simian_army.results.latest_results import PastResult
 from simian_army.results.model import ResultKind, worst_qualifier

@@ -2,10 +2,10 @@
 
 from __future__ import annotations
 
-from simian_army.core.causes import CauseCode, FailureCause
-from simian_army.core.delay_times import LONGEST_WAIT, DelayTimes, Spread
-from simian_army.core.fault_evidence import ProbeEvidence, WorkloadEvidence
-from simian_army.core.values import replace
+from simian_army.core.evidence.causes import CauseCode, FailureCause
+from simian_army.core.evidence.delay_times import LONGEST_WAIT, DelayTimes, Spread
+from simian_army.core.evidence.fault_evidence import ProbeEvidence, WorkloadEvidence
+from simian_army.core.util.values import replace
 from simian_army.results.explanation import UNKNOWN
 
 FEWEST = 3

@@ -9,13 +9,13 @@ from collections import Counter
 from collections.abc import Iterable, Iterator, Mapping, Sequence
 from typing import NamedTuple
 
-from simian_army.core.events import Phase
-from simian_army.core.payloads.runs import IneligibleRow, SummaryData
-from simian_army.core.printed_commands import simian
-from simian_army.core.reasons import Code, Reason
-from simian_army.core.text import counted, join_first, tally
-from simian_army.core.values import replace
-from simian_army.core.waivers import needed_waivers
+from simian_army.core.events.event import Phase
+from simian_army.core.events.payloads.runs import IneligibleRow, SummaryData
+from simian_army.core.model.reasons import Code, Reason
+from simian_army.core.model.waivers import needed_waivers
+from simian_army.core.util.printed_commands import simian
+from simian_army.core.util.text import counted, join_first, tally
+from simian_army.core.util.values import replace
 from simian_army.results.advice import to_allow
 from simian_army.results.explanation import Advice, Explanation
 from simian_army.results.model import REFUSED, Result, sentence

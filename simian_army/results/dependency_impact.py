@@ -12,10 +12,10 @@ from typing import Any
 
 from msgspec import to_builtins
 
-from simian_army.core.errors import UsageError
-from simian_army.core.resilience.dependency_facts import DependencyFacts
-from simian_army.core.text import quoted
-from simian_army.core.values import Value, replace
+from simian_army.core.model.resilience.dependency_facts import DependencyFacts
+from simian_army.core.util.errors import UsageError
+from simian_army.core.util.text import quoted
+from simian_army.core.util.values import Value, replace
 from simian_army.results.resilience.dependency_effects import Effects
 from simian_army.results.resilience.dependency_table import facts_json
 

@@ -7,8 +7,8 @@ from typing import Any
 
 from msgspec import to_builtins
 
-from simian_army.core.causes import CauseCode
-from simian_army.core.values import Value, replace
+from simian_army.core.evidence.causes import CauseCode
+from simian_army.core.util.values import Value, replace
 
 UNKNOWN = "The cause is unknown."
 

@@ -4,12 +4,12 @@ from __future__ import annotations
 
 from collections.abc import Iterator, Sequence
 
-from simian_army.core.events import AuditEvent, Phase, owners_by_workload
-from simian_army.core.payloads.results import OutcomeData
-from simian_army.core.payloads.runs import RunData
-from simian_army.core.protocols import FIXED
-from simian_army.core.retests import Retest
-from simian_army.core.values import Value
+from simian_army.core.events.event import AuditEvent, Phase, owners_by_workload
+from simian_army.core.events.payloads.results import OutcomeData
+from simian_army.core.events.payloads.runs import RunData
+from simian_army.core.evidence.retests import Retest
+from simian_army.core.plugins.protocols import FIXED
+from simian_army.core.util.values import Value
 from simian_army.ledger.ledger import SqlLedger
 from simian_army.results.closures import closed_by, closed_workloads, why_left_open
 from simian_army.results.explanation import Explanation

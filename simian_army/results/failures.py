@@ -9,27 +9,27 @@ from operator import attrgetter
 
 from msgspec import Struct, field
 
-from simian_army.core.analyses import WORKLOAD_ANALYSED, is_analysed
-from simian_army.core.attempts import Attempt
-from simian_army.core.backends import Ledger
-from simian_army.core.causes import FailureCause
-from simian_army.core.errors import UsageError
-from simian_army.core.events import AuditEvent, Phase
-from simian_army.core.fault_evidence import WorkloadResult
-from simian_army.core.grouping import group_by
-from simian_army.core.kubernetes.pods import ContainerExit, PodReport, exits_of
-from simian_army.core.pass_criteria import Sign
-from simian_army.core.payloads.findings import WriteOffData
-from simian_army.core.payloads.game_days import DayStartData
-from simian_army.core.payloads.results import AnalysisData, OutcomeData, SteadyStateData
-from simian_army.core.printed_commands import simian
-from simian_army.core.probe_limits import RequiredLimits
-from simian_army.core.reasons import Code
-from simian_army.core.retests import EarlierFailure
-from simian_army.core.subjects import is_other_cluster
-from simian_army.core.targets import is_called, parse_group
-from simian_army.core.text import join_first, quoted
-from simian_army.core.values import Value, replace
+from simian_army.core.events.analyses import WORKLOAD_ANALYSED, is_analysed
+from simian_army.core.events.attempts import Attempt
+from simian_army.core.events.backends import Ledger
+from simian_army.core.events.event import AuditEvent, Phase
+from simian_army.core.events.payloads.findings import WriteOffData
+from simian_army.core.events.payloads.game_days import DayStartData
+from simian_army.core.events.payloads.results import AnalysisData, OutcomeData, SteadyStateData
+from simian_army.core.evidence.causes import FailureCause
+from simian_army.core.evidence.fault_evidence import WorkloadResult
+from simian_army.core.evidence.pass_criteria import Sign
+from simian_army.core.evidence.probe_limits import RequiredLimits
+from simian_army.core.evidence.retests import EarlierFailure
+from simian_army.core.model.kubernetes.pods import ContainerExit, PodReport, exits_of
+from simian_army.core.model.reasons import Code
+from simian_army.core.model.targets import is_called, parse_group
+from simian_army.core.model.tested_workloads import is_other_cluster
+from simian_army.core.util.errors import UsageError
+from simian_army.core.util.grouping import group_by
+from simian_army.core.util.printed_commands import simian
+from simian_army.core.util.text import join_first, quoted
+from simian_army.core.util.values import Value, replace
 from simian_army.ledger.latest_outcomes import find_latest_outcomes
 from simian_army.ledger.ledger import SqlLedger
 from simian_army.results.advice import RECORD_CAUSE, to_record_cause

@@ -5,15 +5,15 @@ from __future__ import annotations
 from collections.abc import Callable, Iterator, Mapping, Sequence
 from datetime import timedelta
 
-from simian_army.core.events import Phase
-from simian_army.core.payloads.faults import EndData
-from simian_army.core.printed_commands import setting
-from simian_army.core.reasons import Code
-from simian_army.core.resilience.model import ResilienceReport
-from simian_army.core.severity import INCONCLUSIVE, WITHOUT_EFFECT, is_bad_outcome
-from simian_army.core.text import span
-from simian_army.core.times import TimeForm, format_time
-from simian_army.core.values import replace
+from simian_army.core.events.event import Phase
+from simian_army.core.events.payloads.faults import EndData
+from simian_army.core.events.severity import INCONCLUSIVE, WITHOUT_EFFECT, is_bad_outcome
+from simian_army.core.model.reasons import Code
+from simian_army.core.model.resilience.model import ResilienceReport
+from simian_army.core.util.printed_commands import setting
+from simian_army.core.util.text import span
+from simian_army.core.util.times import TimeForm, format_time
+from simian_army.core.util.values import replace
 from simian_army.results.advice import to_check_faults, to_finish_revert
 from simian_army.results.explanation import Explanation
 from simian_army.results.model import STUCK, Result, ResultKind, as_untested, result, sentence

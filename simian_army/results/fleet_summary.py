@@ -7,12 +7,12 @@ from enum import StrEnum
 from textwrap import shorten
 from typing import Literal
 
-from simian_army.core.attempts import Pause, SpentRate
-from simian_army.core.model import Halt
-from simian_army.core.printed_commands import simian
-from simian_army.core.text import counted, join_first
-from simian_army.core.times import TimeForm, format_time
-from simian_army.core.values import Value
+from simian_army.core.events.attempts import Pause, SpentRate
+from simian_army.core.model.entities import Halt
+from simian_army.core.util.printed_commands import simian
+from simian_army.core.util.text import counted, join_first
+from simian_army.core.util.times import TimeForm, format_time
+from simian_army.core.util.values import Value
 from simian_army.results.explanation import Advice, Explanation
 from simian_army.results.failures import WorkloadFailure
 from simian_army.results.phrases import describe_halt, name_list

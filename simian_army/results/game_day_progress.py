@@ -11,11 +11,10 @@ from itertools import takewhile
 
 from msgspec import Struct, field
 
-from simian_army.core.alerts import AlertResult
-from simian_army.core.backends import Ledger
-from simian_army.core.events import AuditEvent, Phase
-from simian_army.core.payloads.fleet import RequestData
-from simian_army.core.payloads.game_days import (
+from simian_army.core.events.backends import Ledger
+from simian_army.core.events.event import AuditEvent, Phase
+from simian_army.core.events.payloads.fleet import RequestData
+from simian_army.core.events.payloads.game_days import (
     DayEndData,
     DayStartData,
     GameDayData,
@@ -26,11 +25,12 @@ from simian_army.core.payloads.game_days import (
     StepStartData,
     WaitData,
 )
-from simian_army.core.payloads.older_keys import STATES
-from simian_army.core.payloads.runs import RunData
-from simian_army.core.reasons import Code
-from simian_army.core.values import Value, replace
-from simian_army.core.waivers import Waiver
+from simian_army.core.events.payloads.older_keys import STATES
+from simian_army.core.events.payloads.runs import RunData
+from simian_army.core.evidence.alerts import AlertResult
+from simian_army.core.model.reasons import Code
+from simian_army.core.model.waivers import Waiver
+from simian_army.core.util.values import Value, replace
 from simian_army.results.game_days import DONE, SKIPPED, stored_result
 from simian_army.results.model import Result, as_untested
 

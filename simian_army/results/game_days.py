@@ -8,11 +8,11 @@ from __future__ import annotations
 
 from collections.abc import Mapping
 
-from simian_army.core.fault_evidence import ResultKind
-from simian_army.core.printed_commands import simian
-from simian_army.core.reasons import Code, Reason
-from simian_army.core.text import join_first
-from simian_army.core.values import replace
+from simian_army.core.evidence.fault_evidence import ResultKind
+from simian_army.core.model.reasons import Code, Reason
+from simian_army.core.util.printed_commands import simian
+from simian_army.core.util.text import join_first
+from simian_army.core.util.values import replace
 from simian_army.results.alerts import ALERT_FAILED, with_alerts
 from simian_army.results.denials import NAMED, refusals, was_refused
 from simian_army.results.explanation import Advice, Explanation

@@ -9,15 +9,15 @@ from functools import cache
 from itertools import islice
 from operator import attrgetter
 
-from simian_army.core.events import AuditEvent, Phase
-from simian_army.core.fault_evidence import WorkloadResult
-from simian_army.core.payloads.faults import EndData, IntentData
-from simian_army.core.payloads.results import OutcomeData, SteadyStateData
-from simian_army.core.payloads.runs import SummaryData
-from simian_army.core.reasons import Code
-from simian_army.core.restart_problems import RESTART_ADVICE
-from simian_army.core.subjects import Subject, is_other_cluster
-from simian_army.core.values import Value, replace
+from simian_army.core.events.event import AuditEvent, Phase
+from simian_army.core.events.payloads.faults import EndData, IntentData
+from simian_army.core.events.payloads.results import OutcomeData, SteadyStateData
+from simian_army.core.events.payloads.runs import SummaryData
+from simian_army.core.evidence.fault_evidence import WorkloadResult
+from simian_army.core.evidence.restart_problems import RESTART_ADVICE
+from simian_army.core.model.reasons import Code
+from simian_army.core.model.tested_workloads import Subject, is_other_cluster
+from simian_army.core.util.values import Value, replace
 from simian_army.ledger.latest_outcomes import find_latest_outcomes, find_latest_tests
 from simian_army.ledger.ledger import SqlLedger
 from simian_army.results.callers import traffic_caveat, uses_proxy

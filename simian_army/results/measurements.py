@@ -12,11 +12,11 @@ from typing import Any, Literal, Protocol, runtime_checkable
 
 import msgspec
 
-from simian_army.core.conversion import convert
-from simian_army.core.model import Json, Target
-from simian_army.core.probe_limits import ProbeLimits, RequiredLimits
-from simian_army.core.text import decimal_text
-from simian_army.core.values import Value
+from simian_army.core.evidence.probe_limits import ProbeLimits, RequiredLimits
+from simian_army.core.model.entities import Json, Target
+from simian_army.core.util.conversion import convert
+from simian_army.core.util.text import decimal_text
+from simian_army.core.util.values import Value
 from simian_army.results.requests import RequestSecond, RequestTotals
 
 type Stage = Literal["before", "during", "after"]

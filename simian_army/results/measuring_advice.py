@@ -2,10 +2,10 @@
 
 from __future__ import annotations
 
-from simian_army.core.events import BY_INJECT
-from simian_army.core.printed_commands import kubectl
-from simian_army.core.reasons import Code
-from simian_army.core.targets import WORKLOAD_KINDS, group_as_target
+from simian_army.core.events.event import BY_INJECT
+from simian_army.core.model.reasons import Code
+from simian_army.core.model.targets import WORKLOAD_KINDS, group_as_target
+from simian_army.core.util.printed_commands import kubectl
 from simian_army.results.advice import TO_MEASURE
 from simian_army.results.explanation import Advice
 from simian_army.results.record import FaultRecord, RunRecord

@@ -7,10 +7,10 @@ from typing import Any
 
 from msgspec import to_builtins
 
-from simian_army.core.fault_evidence import PARTLY_MEASURED, WorkloadResult
-from simian_army.core.fault_evidence import ResultKind as ResultKind  # noqa: PLC0414 - exported with Result
-from simian_army.core.proxy_faults import CallerExposure
-from simian_army.core.values import Value, replace
+from simian_army.core.evidence.fault_evidence import PARTLY_MEASURED, WorkloadResult
+from simian_army.core.evidence.fault_evidence import ResultKind as ResultKind  # noqa: PLC0414 - exported with Result
+from simian_army.core.model.proxy_faults import CallerExposure
+from simian_army.core.util.values import Value, replace
 from simian_army.results.advice import to_finish_revert
 from simian_army.results.explanation import Explanation
 

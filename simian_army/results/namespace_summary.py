@@ -13,11 +13,11 @@ from typing import Annotated, Any, Literal
 import msgspec
 from msgspec import NODEFAULT, Meta, field, structs
 
-from simian_army.core.causes import CauseCode
-from simian_army.core.conversion import decode
-from simian_army.core.fault_evidence import PARTLY_MEASURED, Qualifier
-from simian_army.core.log import warn
-from simian_army.core.values import Value, replace
+from simian_army.core.evidence.causes import CauseCode
+from simian_army.core.evidence.fault_evidence import PARTLY_MEASURED, Qualifier
+from simian_army.core.util.conversion import decode
+from simian_army.core.util.log import warn
+from simian_army.core.util.values import Value, replace
 from simian_army.results.retest_status import RetestStatus
 
 MAX_SIZE = 256 * 1024

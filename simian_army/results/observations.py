@@ -5,16 +5,16 @@ from __future__ import annotations
 from collections.abc import Iterator
 from enum import IntEnum, auto
 
-from simian_army.core.fault_evidence import WorkloadEvidence
-from simian_army.core.kubernetes.pod_problems import (
+from simian_army.core.evidence.fault_evidence import WorkloadEvidence
+from simian_army.core.model.kubernetes.pod_problems import (
     START_ERRORS,
     ContainerProblem,
     PodProblem,
     WarningEvent,
     WorkloadProblems,
 )
-from simian_army.core.text import join_first, maybe_quoted, one_line
-from simian_army.core.values import Value
+from simian_army.core.util.text import join_first, maybe_quoted, one_line
+from simian_army.core.util.values import Value
 from simian_army.results.pods import NAMED
 
 QUOTED = 200

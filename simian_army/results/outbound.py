@@ -6,9 +6,9 @@ is, and so is breaking a promise in the owner's annotations.
 
 from __future__ import annotations
 
-from simian_army.core.causes import CauseCode, FailureCause
-from simian_army.core.fault_evidence import FaultEvidence, ProbeEvidence
-from simian_army.core.outbound import LOCK_FREE_PORTS, describe_port
+from simian_army.core.evidence.causes import CauseCode, FailureCause
+from simian_army.core.evidence.fault_evidence import FaultEvidence, ProbeEvidence
+from simian_army.core.model.outbound_ports import LOCK_FREE_PORTS, describe_port
 from simian_army.results.explanation import UNKNOWN
 from simian_army.results.phrases import duration_text
 

@@ -5,18 +5,24 @@ from __future__ import annotations
 from collections.abc import Collection, Iterator, Mapping, Sequence
 from enum import Enum
 
-from simian_army.core.attempts import Attempt
-from simian_army.core.backends import Ledger
-from simian_army.core.callers import may_name
-from simian_army.core.causes import CauseCode, FailureCause
-from simian_army.core.events import AuditEvent
-from simian_army.core.fault_evidence import FaultEvidence, ProbeEvidence, ResultKind, WorkloadEvidence, WorkloadResult
-from simian_army.core.outbound import describe_port
-from simian_army.core.payloads.results import OutcomeData
-from simian_army.core.reasons import Code
-from simian_army.core.severity import BAD
-from simian_army.core.text import join_first
-from simian_army.core.values import Value, replace
+from simian_army.core.events.attempts import Attempt
+from simian_army.core.events.backends import Ledger
+from simian_army.core.events.event import AuditEvent
+from simian_army.core.events.payloads.results import OutcomeData
+from simian_army.core.events.severity import BAD
+from simian_army.core.evidence.causes import CauseCode, FailureCause
+from simian_army.core.evidence.fault_evidence import (
+    FaultEvidence,
+    ProbeEvidence,
+    ResultKind,
+    WorkloadEvidence,
+    WorkloadResult,
+)
+from simian_army.core.model.callers import may_name
+from simian_army.core.model.outbound_ports import describe_port
+from simian_army.core.model.reasons import Code
+from simian_army.core.util.text import join_first
+from simian_army.core.util.values import Value, replace
 from simian_army.results.advice import TO_MEASURE, to_finish_revert, to_measure_callers, to_record_cause
 from simian_army.results.cause_advice import advice_for, advice_for_user_errors, to_end_outage
 from simian_army.results.causes import restarted_callers

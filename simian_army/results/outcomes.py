@@ -4,18 +4,24 @@ from __future__ import annotations
 
 from collections.abc import Callable, Iterable, Mapping
 
-from simian_army.core.backends import Ledger
-from simian_army.core.events import AuditEvent, EventFactory, Phase
-from simian_army.core.fault_events import fault_of, run_of
-from simian_army.core.fault_evidence import FaultEvidence, Release, ResultKind, WorkloadEvidence, WorkloadResult
-from simian_army.core.kubernetes.pods import members_of
-from simian_army.core.model import Target
-from simian_army.core.pass_criteria import PassCriteria
-from simian_army.core.payloads.faults import IntentData
-from simian_army.core.payloads.results import REVISED, OutcomeData
-from simian_army.core.reasons import Code
-from simian_army.core.severity import BAD, CLEAN, INCONCLUSIVE, is_bad_outcome
-from simian_army.core.values import replace
+from simian_army.core.events.backends import Ledger
+from simian_army.core.events.event import AuditEvent, EventFactory, Phase
+from simian_army.core.events.fault_events import fault_of, run_of
+from simian_army.core.events.payloads.faults import IntentData
+from simian_army.core.events.payloads.results import REVISED, OutcomeData
+from simian_army.core.events.severity import BAD, CLEAN, INCONCLUSIVE, is_bad_outcome
+from simian_army.core.evidence.fault_evidence import (
+    FaultEvidence,
+    Release,
+    ResultKind,
+    WorkloadEvidence,
+    WorkloadResult,
+)
+from simian_army.core.evidence.pass_criteria import PassCriteria
+from simian_army.core.model.entities import Target
+from simian_army.core.model.kubernetes.pods import members_of
+from simian_army.core.model.reasons import Code
+from simian_army.core.util.values import replace
 from simian_army.results.causes import find_causes
 from simian_army.results.model import EXIT_CODES
 from simian_army.results.verdict import decide

@@ -5,14 +5,14 @@ from __future__ import annotations
 import hashlib
 from collections.abc import Iterable, Sequence
 
-from simian_army.core.events import AuditEvent
-from simian_army.core.model import Level, Target
-from simian_army.core.payloads.results import AnalysisData
-from simian_army.core.printed_commands import is_kind, kubectl
-from simian_army.core.retest_requests import ANALYSED, RETEST
-from simian_army.core.targets import annotation_key, parse_group
-from simian_army.core.text import one_line
-from simian_army.core.values import Value
+from simian_army.core.events.event import AuditEvent
+from simian_army.core.events.payloads.results import AnalysisData
+from simian_army.core.model.entities import Level, Target
+from simian_army.core.model.owner_retests import ANALYSED, RETEST
+from simian_army.core.model.targets import annotation_key, parse_group
+from simian_army.core.util.printed_commands import is_kind, kubectl
+from simian_army.core.util.text import one_line
+from simian_army.core.util.values import Value
 
 BENEATH = ("deployment", "statefulset", "daemonset")
 """The kinds whose annotations also count for the top-level object that owns them."""

@@ -4,10 +4,10 @@ from __future__ import annotations
 
 from collections.abc import Iterator
 
-from simian_army.core.fault_evidence import FaultEvidence
-from simian_army.core.packets import PacketEvidence, UndeclaredCaller
-from simian_army.core.printed_commands import kubectl
-from simian_army.core.text import counted, join_first
+from simian_army.core.evidence.fault_evidence import FaultEvidence
+from simian_army.core.evidence.packets import PacketEvidence, UndeclaredCaller
+from simian_army.core.util.printed_commands import kubectl
+from simian_army.core.util.text import counted, join_first
 from simian_army.results.pods import NAMED
 
 ABANDONED_CONNECTIONS = (

@@ -5,16 +5,16 @@ from __future__ import annotations
 from collections.abc import Iterator, Sequence
 from datetime import datetime
 
-from simian_army.core.approvals import PendingApproval, pending_approvals, read_approvers
-from simian_army.core.backends import Ledger
-from simian_army.core.grouping import group_by
-from simian_army.core.model import Json
-from simian_army.core.params import declared_params, describe_params, find_admin_values
-from simian_army.core.plugins import installed
-from simian_army.core.printed_commands import simian
-from simian_army.core.text import span
-from simian_army.core.times import format_time
-from simian_army.core.values import Value, replace
+from simian_army.core.events.approvals import PendingApproval, pending_approvals, read_approvers
+from simian_army.core.events.backends import Ledger
+from simian_army.core.model.entities import Json
+from simian_army.core.model.params import declared_params, describe_params, find_admin_values
+from simian_army.core.plugins.discovery import installed
+from simian_army.core.util.grouping import group_by
+from simian_army.core.util.printed_commands import simian
+from simian_army.core.util.text import span
+from simian_army.core.util.times import format_time
+from simian_army.core.util.values import Value, replace
 from simian_army.results.explanation import Advice
 from simian_army.results.phrases import monkey_text
 

@@ -7,13 +7,13 @@ from collections import Counter
 from collections.abc import Iterable, Mapping
 from datetime import timedelta, tzinfo
 
-from simian_army.core.by_hand import BY_STEP
-from simian_army.core.model import Halt
-from simian_army.core.plugins import installed
-from simian_army.core.printed_commands import PROGRAM
-from simian_army.core.text import join_first, span
-from simian_army.core.times import TimeForm, format_time
-from simian_army.core.values import Value
+from simian_army.core.model.entities import Halt
+from simian_army.core.plugins.by_hand import BY_STEP
+from simian_army.core.plugins.discovery import installed
+from simian_army.core.util.printed_commands import PROGRAM
+from simian_army.core.util.text import join_first, span
+from simian_army.core.util.times import TimeForm, format_time
+from simian_army.core.util.values import Value
 
 LOSSES: Mapping[str, str] = {
     "pod-evict": "a pod",

@@ -4,11 +4,11 @@ from __future__ import annotations
 
 from collections.abc import Iterable, Iterator, Mapping, Sequence
 
-from simian_army.core.fault_evidence import WorkloadEvidence
-from simian_army.core.kubernetes.capacity import HIDDEN_POD
-from simian_army.core.kubernetes.pods import KILLED, Excuse, PodChange, PodEvent, PodReport, Preemption
-from simian_army.core.reasons import NO_REASON, Code, Reason
-from simian_army.core.text import join_first
+from simian_army.core.evidence.fault_evidence import WorkloadEvidence
+from simian_army.core.model.kubernetes.capacity import HIDDEN_POD
+from simian_army.core.model.kubernetes.pods import KILLED, Excuse, PodChange, PodEvent, PodReport, Preemption
+from simian_army.core.model.reasons import NO_REASON, Code, Reason
+from simian_army.core.util.text import join_first
 from simian_army.results.model import sentence
 
 NAMED = 3

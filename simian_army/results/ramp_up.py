@@ -15,15 +15,15 @@ from typing import TYPE_CHECKING, NamedTuple
 
 from msgspec import Struct, field
 
-from simian_army.core.backends import Ledger
-from simian_army.core.events import AuditEvent
-from simian_army.core.payloads.results import OutcomeData
-from simian_army.core.severity import INCONCLUSIVE, is_bad_outcome
-from simian_army.core.subjects import is_other_cluster
-from simian_army.core.values import Value
+from simian_army.core.events.backends import Ledger
+from simian_army.core.events.event import AuditEvent
+from simian_army.core.events.payloads.results import OutcomeData
+from simian_army.core.events.severity import INCONCLUSIVE, is_bad_outcome
+from simian_army.core.model.tested_workloads import is_other_cluster
+from simian_army.core.util.values import Value
 
 if TYPE_CHECKING:
-    from simian_army.core.amounts import Amount
+    from simian_army.core.util.amounts import Amount
 
 # The number of ledger rows to read when finding a monkey's current ramp-up stage.
 #

@@ -10,16 +10,16 @@ from typing import Any, Literal, Protocol
 
 from msgspec import to_builtins
 
-from simian_army.core.errors import LedgerError
-from simian_army.core.events import HeldFault, Phase
-from simian_army.core.model import Target
-from simian_army.core.namespaced_names import confine, confining_namespace
-from simian_army.core.payloads.faults import IntentData
-from simian_army.core.payloads.findings import FindingData
-from simian_army.core.subjects import is_other_cluster
-from simian_army.core.targets import LONGEST_NAME, NAMESPACE_PREFIXES, OPTED_IN, is_called, parse_group
-from simian_army.core.text import one_line, suggest
-from simian_army.core.values import Value, replace
+from simian_army.core.events.event import HeldFault, Phase
+from simian_army.core.events.payloads.faults import IntentData
+from simian_army.core.events.payloads.findings import FindingData
+from simian_army.core.model.entities import Target
+from simian_army.core.model.namespaced_names import confine, confining_namespace
+from simian_army.core.model.targets import LONGEST_NAME, NAMESPACE_PREFIXES, OPTED_IN, is_called, parse_group
+from simian_army.core.model.tested_workloads import is_other_cluster
+from simian_army.core.util.errors import LedgerError
+from simian_army.core.util.text import one_line, suggest
+from simian_army.core.util.values import Value, replace
 from simian_army.ledger.ledger import SqlLedger
 from simian_army.results.model import sentence
 from simian_army.results.resilience.history import WorkloadTests, summarize_tests

@@ -4,9 +4,9 @@ from __future__ import annotations
 
 from collections.abc import Container
 
-from simian_army.core.fault_evidence import FaultEvidence
-from simian_army.core.real_work import RequestGap, UserRequests, WorkerProgress
-from simian_army.core.values import replace
+from simian_army.core.evidence.fault_evidence import FaultEvidence
+from simian_army.core.evidence.real_work import RequestGap, UserRequests, WorkerProgress
+from simian_army.core.util.values import replace
 from simian_army.results.user_requests import is_covered, judge_requests
 
 HIDDEN_CALLER = "a caller in another namespace"

@@ -5,9 +5,9 @@ from __future__ import annotations
 from collections import defaultdict
 from collections.abc import Iterator, Mapping, Sequence
 
-from simian_army.core.fault_evidence import FaultEvidence
-from simian_army.core.real_work import ProgressGap, RequestGap, UserRequests, WorkerProgress
-from simian_army.core.text import counted
+from simian_army.core.evidence.fault_evidence import FaultEvidence
+from simian_army.core.evidence.real_work import ProgressGap, RequestGap, UserRequests, WorkerProgress
+from simian_army.core.util.text import counted
 from simian_army.results.phrases import duration_text, name_list
 from simian_army.results.real_work import (
     INTERRUPTIONS,

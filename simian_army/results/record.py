@@ -9,13 +9,10 @@ from datetime import UTC, datetime, timedelta
 
 from msgspec import Struct, field
 
-from simian_army.core.alerts import AlertResult
-from simian_army.core.analyses import is_analysis
-from simian_army.core.events import ENDS, AuditEvent, Phase, target_name
-from simian_army.core.fault_evidence import FaultEvidence
-from simian_army.core.model import Json
-from simian_army.core.payloads.base import AnyData
-from simian_army.core.payloads.faults import (
+from simian_army.core.events.analyses import is_analysis
+from simian_army.core.events.event import ENDS, AuditEvent, Phase, target_name
+from simian_army.core.events.payloads.base import AnyData
+from simian_army.core.events.payloads.faults import (
     CheckedData,
     DelayData,
     EffectData,
@@ -24,16 +21,19 @@ from simian_army.core.payloads.faults import (
     PendingData,
     RestartData,
 )
-from simian_army.core.payloads.findings import FindingData
-from simian_army.core.payloads.results import OutcomeData, ResilienceData, SteadyStateData
-from simian_army.core.payloads.runs import DecisionRow, FailureData, RunData, SkipData, SummaryData
-from simian_army.core.proxy_faults import PROXY_POD_FAULTS
-from simian_army.core.reasons import NO_REASON, Code, Reason
-from simian_army.core.resilience.model import ResilienceReport
-from simian_army.core.resilience.request_plots import merge_plots
-from simian_army.core.severity import is_bad_outcome
-from simian_army.core.text import span
-from simian_army.core.values import replace
+from simian_army.core.events.payloads.findings import FindingData
+from simian_army.core.events.payloads.results import OutcomeData, ResilienceData, SteadyStateData
+from simian_army.core.events.payloads.runs import DecisionRow, FailureData, RunData, SkipData, SummaryData
+from simian_army.core.events.severity import is_bad_outcome
+from simian_army.core.evidence.alerts import AlertResult
+from simian_army.core.evidence.fault_evidence import FaultEvidence
+from simian_army.core.model.entities import Json
+from simian_army.core.model.proxy_faults import PROXY_POD_FAULTS
+from simian_army.core.model.reasons import NO_REASON, Code, Reason
+from simian_army.core.model.resilience.model import ResilienceReport
+from simian_army.core.model.resilience.request_plots import merge_plots
+from simian_army.core.util.text import span
+from simian_army.core.util.values import replace
 from simian_army.results.authors import author_of
 from simian_army.results.measurements import WORST, Conclusion, conclusion_of
 from simian_army.results.requests import RequestTotals

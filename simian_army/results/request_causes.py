@@ -8,10 +8,16 @@ from __future__ import annotations
 from collections.abc import Sequence
 from http import HTTPStatus
 
-from simian_army.core.causes import CauseCode, FailureCause
-from simian_army.core.fault_evidence import FailedRequests, FaultEvidence, ProbeEvidence, Replacement, WorkloadEvidence
-from simian_army.core.text import maybe_quoted
-from simian_army.core.values import Value, replace
+from simian_army.core.evidence.causes import CauseCode, FailureCause
+from simian_army.core.evidence.fault_evidence import (
+    FailedRequests,
+    FaultEvidence,
+    ProbeEvidence,
+    Replacement,
+    WorkloadEvidence,
+)
+from simian_army.core.util.text import maybe_quoted
+from simian_army.core.util.values import Value, replace
 from simian_army.results.delay_causes import delay_cause
 from simian_army.results.explanation import UNKNOWN
 from simian_army.results.phrases import duration_text

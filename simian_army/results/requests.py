@@ -7,9 +7,9 @@ from itertools import groupby
 from math import ceil
 from typing import Literal
 
-from simian_army.core.fault_evidence import RequestError
-from simian_army.core.times import TimeForm, format_time
-from simian_army.core.values import Value
+from simian_army.core.evidence.fault_evidence import RequestError
+from simian_army.core.util.times import TimeForm, format_time
+from simian_army.core.util.values import Value
 
 type Unit = Literal["requests", "connections"]
 

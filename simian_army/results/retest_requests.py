@@ -8,16 +8,16 @@ from __future__ import annotations
 from collections.abc import Collection, Iterable, Mapping, Sequence
 from datetime import datetime
 
-from simian_army.core.approvals import pending_approvals
-from simian_army.core.attempts import Attempt
-from simian_army.core.backends import Ledger
-from simian_army.core.events import AuditEvent, Phase, Run
-from simian_army.core.grouping import group_by
-from simian_army.core.payloads.faults import CheckedData
-from simian_army.core.payloads.results import AnalysisData, OutcomeData
-from simian_army.core.payloads.runs import RunData, SummaryData
-from simian_army.core.retest_requests import RETEST, RequestedRetest
-from simian_army.core.values import Value, replace
+from simian_army.core.events.approvals import pending_approvals
+from simian_army.core.events.attempts import Attempt
+from simian_army.core.events.backends import Ledger
+from simian_army.core.events.event import AuditEvent, Phase, Run
+from simian_army.core.events.payloads.faults import CheckedData
+from simian_army.core.events.payloads.results import AnalysisData, OutcomeData
+from simian_army.core.events.payloads.runs import RunData, SummaryData
+from simian_army.core.model.owner_retests import RETEST, RequestedRetest
+from simian_army.core.util.grouping import group_by
+from simian_army.core.util.values import Value, replace
 from simian_army.results.closures import why_left_open
 from simian_army.results.failures import OpenFailure, dependency_of
 from simian_army.results.owner_annotations import OwnerAnnotation, can_be_annotated

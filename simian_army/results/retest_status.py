@@ -7,10 +7,10 @@ from datetime import datetime
 from enum import StrEnum
 from typing import Literal
 
-from simian_army.core.retest_requests import ANALYSED, RETEST
-from simian_army.core.retests import RetestState
-from simian_army.core.times import TimeForm, format_time
-from simian_army.core.values import Value
+from simian_army.core.evidence.retests import RetestState
+from simian_army.core.model.owner_retests import ANALYSED, RETEST
+from simian_army.core.util.times import TimeForm, format_time
+from simian_army.core.util.values import Value
 from simian_army.results.explanation import Advice
 from simian_army.results.owner_annotations import annotate_command
 

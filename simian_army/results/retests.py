@@ -11,15 +11,15 @@ from contextlib import suppress
 from datetime import timedelta
 from typing import Any
 
-from simian_army.core.fault_evidence import FaultEvidence, WorkloadEvidence
+from simian_army.core.evidence.fault_evidence import FaultEvidence, WorkloadEvidence
+from simian_army.core.evidence.real_work import UserRequests, WorkerProgress
+from simian_army.core.evidence.retests import EarlierFailure, Retest
 from simian_army.core.fault_options import FaultOptions
-from simian_army.core.measure_options import REQUEST_TIMEOUT
-from simian_army.core.model import Fault
-from simian_army.core.params import Order, declared_params, show
-from simian_army.core.real_work import UserRequests, WorkerProgress
-from simian_army.core.retests import EarlierFailure, Retest
-from simian_army.core.text import counted, span
-from simian_army.core.values import Value
+from simian_army.core.model.entities import Fault
+from simian_army.core.model.measure_options import REQUEST_TIMEOUT
+from simian_army.core.model.params import Order, declared_params, show
+from simian_army.core.util.text import counted, span
+from simian_army.core.util.values import Value
 from simian_army.results.real_work import counter_name, covered_services, lossy_services
 
 

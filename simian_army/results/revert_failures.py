@@ -2,12 +2,12 @@
 
 from __future__ import annotations
 
-from simian_army.core.marks import LABEL, UNMARKED
-from simian_army.core.model import Evidence, Json
-from simian_army.core.payloads.faults import EndData
-from simian_army.core.printed_commands import is_kind, kubectl
-from simian_army.core.reasons import Code, Reason
-from simian_army.core.values import Value
+from simian_army.core.events.payloads.faults import EndData
+from simian_army.core.model.entities import Evidence, Json
+from simian_army.core.model.marks import LABEL, UNMARKED
+from simian_army.core.model.reasons import Code, Reason
+from simian_army.core.util.printed_commands import is_kind, kubectl
+from simian_army.core.util.values import Value
 
 
 class RevertFailure(Value):

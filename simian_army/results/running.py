@@ -5,9 +5,9 @@ from __future__ import annotations
 from collections.abc import Sequence
 from datetime import datetime, timedelta, tzinfo
 
-from simian_army.core.payloads.older_keys import STATES
-from simian_army.core.times import TimeForm, format_time
-from simian_army.core.values import Value
+from simian_army.core.events.payloads.older_keys import STATES
+from simian_army.core.util.times import TimeForm, format_time
+from simian_army.core.util.values import Value
 from simian_army.results.game_day_progress import GameDayProgress, StepProgress
 from simian_army.results.game_days import DONE
 from simian_army.results.model import INJECTED

@@ -5,13 +5,13 @@ from __future__ import annotations
 from collections import Counter
 from collections.abc import Iterable, Iterator, Sequence
 
-from simian_army.core.causes import CauseCode
-from simian_army.core.events import AuditEvent, target_name
-from simian_army.core.payloads.findings import FindingData
-from simian_army.core.payloads.results import OutcomeData
-from simian_army.core.printed_commands import current_destination, simian
-from simian_army.core.text import counted, join_first, tally
-from simian_army.core.values import replace
+from simian_army.core.events.event import AuditEvent, target_name
+from simian_army.core.events.payloads.findings import FindingData
+from simian_army.core.events.payloads.results import OutcomeData
+from simian_army.core.evidence.causes import CauseCode
+from simian_army.core.util.printed_commands import current_destination, simian
+from simian_army.core.util.text import counted, join_first, tally
+from simian_army.core.util.values import replace
 from simian_army.results.advice import RECORD_CAUSE, TO_MEASURE
 from simian_army.results.callers import caller_notes, stranded_callers, traffic_caveats
 from simian_army.results.denials import NAMED, denials_text, explain_denial, findings_text, gaps_text

@@ -4,7 +4,7 @@ from __future__ import annotations
 
 from collections.abc import Collection, Iterable, Iterator, Sequence
 
-from simian_army.core.fault_evidence import FaultEvidence, ProbeEvidence
+from simian_army.core.evidence.fault_evidence import FaultEvidence, ProbeEvidence
 from simian_army.results.phrases import duration_text, name_list, short_names
 from simian_army.results.real_work import lossy_services
 from simian_army.results.real_work_notes import describe_errors, describe_real_work, describe_request_gaps

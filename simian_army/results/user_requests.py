@@ -5,8 +5,8 @@ from __future__ import annotations
 import math
 from typing import Literal
 
-from simian_army.core.real_work import UserRequests
-from simian_army.core.values import replace
+from simian_army.core.evidence.real_work import UserRequests
+from simian_army.core.util.values import replace
 
 type RequestJudgement = Literal["failed", "inconclusive", "lost requests", "unchanged", "unproven"]
 """The judgement of a Service's counters.

@@ -17,7 +17,7 @@ from __future__ import annotations
 import math
 from collections.abc import Callable, Container, Iterable, Iterator, Mapping, Sequence
 
-from simian_army.core.fault_evidence import (
+from simian_army.core.evidence.fault_evidence import (
     GAME_DAY_PROBE,
     FaultEvidence,
     ProbeEvidence,
@@ -28,12 +28,12 @@ from simian_army.core.fault_evidence import (
     WorkloadEvidence,
     WorkloadResult,
 )
-from simian_army.core.pass_criteria import Sign
-from simian_army.core.reasons import NO_REASON, Code, Reason
-from simian_army.core.restart_problems import LastChange, RestartProblem, Symptom
-from simian_army.core.retests import Retest
-from simian_army.core.text import join_first
-from simian_army.core.values import Value, replace
+from simian_army.core.evidence.pass_criteria import Sign
+from simian_army.core.evidence.restart_problems import LastChange, RestartProblem, Symptom
+from simian_army.core.evidence.retests import Retest
+from simian_army.core.model.reasons import NO_REASON, Code, Reason
+from simian_army.core.util.text import join_first
+from simian_army.core.util.values import Value, replace
 from simian_army.results.outbound import cut_route, needs_dependency, needs_optional_dependency, shares_siblings_outage
 from simian_army.results.real_work import (
     doubtful_workloads,

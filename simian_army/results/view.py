@@ -12,15 +12,15 @@ from functools import cached_property
 
 from msgspec import structs
 
-from simian_army.core.analyses import is_analysis
-from simian_army.core.events import AuditEvent, Phase
-from simian_army.core.payloads.faults import IntentData
-from simian_army.core.payloads.fields import NO_TIME
-from simian_army.core.payloads.fleet import HaltData, RequestData
-from simian_army.core.payloads.results import AnalysisData, OutcomeData
-from simian_army.core.reasons import Code
-from simian_army.core.text import join_first
-from simian_army.core.values import Value, replace
+from simian_army.core.events.analyses import is_analysis
+from simian_army.core.events.event import AuditEvent, Phase
+from simian_army.core.events.payloads.faults import IntentData
+from simian_army.core.events.payloads.fields import NO_TIME
+from simian_army.core.events.payloads.fleet import HaltData, RequestData
+from simian_army.core.events.payloads.results import AnalysisData, OutcomeData
+from simian_army.core.model.reasons import Code
+from simian_army.core.util.text import join_first
+from simian_army.core.util.values import Value, replace
 from simian_army.results.advice import to_check_faults
 from simian_army.results.authors import author_of
 from simian_army.results.explanation import Advice, Explanation

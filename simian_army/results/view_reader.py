@@ -6,15 +6,15 @@ from collections.abc import Callable, Iterable, Sequence
 from datetime import datetime, timedelta
 from itertools import takewhile
 
-from simian_army.core.backends import Ledger
-from simian_army.core.events import AuditEvent, Phase
-from simian_army.core.payloads.base import EventData
-from simian_army.core.payloads.faults import EndData
-from simian_army.core.payloads.game_days import GameDayData, StepStartData
-from simian_army.core.payloads.results import SteadyStateData
-from simian_army.core.reasons import Code
-from simian_army.core.severity import is_bad_outcome
-from simian_army.core.values import Value, replace
+from simian_army.core.events.backends import Ledger
+from simian_army.core.events.event import AuditEvent, Phase
+from simian_army.core.events.payloads.base import EventData
+from simian_army.core.events.payloads.faults import EndData
+from simian_army.core.events.payloads.game_days import GameDayData, StepStartData
+from simian_army.core.events.payloads.results import SteadyStateData
+from simian_army.core.events.severity import is_bad_outcome
+from simian_army.core.model.reasons import Code
+from simian_army.core.util.values import Value, replace
 from simian_army.results.game_day_progress import STEP_STARTED, GameDayProgress, StepProgress, replay_day
 from simian_army.results.running import GameDayStep
 from simian_army.results.view import RelatedEvents, RunStage, RunView, view_run

@@ -6,16 +6,16 @@ from collections.abc import Iterable, Iterator, Sequence
 from datetime import datetime
 from typing import Any, Literal
 
-from simian_army.core.analyses import is_analysed
-from simian_army.core.events import AuditEvent, HeldFault, Phase, target_name
-from simian_army.core.model import Target
-from simian_army.core.origin import cluster_of
-from simian_army.core.payloads.faults import IntentData
-from simian_army.core.printed_commands import simian
-from simian_army.core.reasons import Code
-from simian_army.core.subjects import is_other_cluster
-from simian_army.core.times import format_time
-from simian_army.core.values import Value, replace
+from simian_army.core.events.analyses import is_analysed
+from simian_army.core.events.event import AuditEvent, HeldFault, Phase, target_name
+from simian_army.core.events.origin import cluster_of
+from simian_army.core.events.payloads.faults import IntentData
+from simian_army.core.model.entities import Target
+from simian_army.core.model.reasons import Code
+from simian_army.core.model.tested_workloads import is_other_cluster
+from simian_army.core.util.printed_commands import simian
+from simian_army.core.util.times import format_time
+from simian_army.core.util.values import Value, replace
 from simian_army.ledger.ledger import SqlLedger
 from simian_army.results.advice import to_record_cause
 from simian_army.results.failures import failures_in, read_analyses

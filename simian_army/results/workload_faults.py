@@ -5,14 +5,14 @@ from __future__ import annotations
 from collections.abc import Callable, Iterator, Mapping, Sequence
 from typing import NamedTuple
 
-from simian_army.core.causes import CauseCode
-from simian_army.core.events import AuditEvent, Phase
-from simian_army.core.fault_evidence import WorkloadResult
-from simian_army.core.grouping import group_by
-from simian_army.core.payloads.faults import IntentData
-from simian_army.core.payloads.results import OutcomeData
-from simian_army.core.reasons import Code
-from simian_army.core.values import replace
+from simian_army.core.events.event import AuditEvent, Phase
+from simian_army.core.events.payloads.faults import IntentData
+from simian_army.core.events.payloads.results import OutcomeData
+from simian_army.core.evidence.causes import CauseCode
+from simian_army.core.evidence.fault_evidence import WorkloadResult
+from simian_army.core.model.reasons import Code
+from simian_army.core.util.grouping import group_by
+from simian_army.core.util.values import replace
 from simian_army.results import summary_codes as codes
 from simian_army.results.affected_callers import affected_callers, call_path, indirect_callers
 from simian_army.results.explanation import Explanation

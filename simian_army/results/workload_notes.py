@@ -4,14 +4,14 @@ from __future__ import annotations
 
 from collections.abc import Iterator, Mapping, Sequence
 
-from simian_army.core.fault_evidence import WorkloadResult
-from simian_army.core.partial_drains import describe_left_running
-from simian_army.core.pass_criteria import Sign
-from simian_army.core.payloads.results import OutcomeData
-from simian_army.core.printed_commands import simian
-from simian_army.core.reasons import Code
-from simian_army.core.text import counted, join_first
-from simian_army.core.values import replace
+from simian_army.core.events.payloads.results import OutcomeData
+from simian_army.core.evidence.fault_evidence import WorkloadResult
+from simian_army.core.evidence.pass_criteria import Sign
+from simian_army.core.model.partial_drains import describe_left_running
+from simian_army.core.model.reasons import Code
+from simian_army.core.util.printed_commands import simian
+from simian_army.core.util.text import counted, join_first
+from simian_army.core.util.values import replace
 from simian_army.results.model import sentence
 from simian_army.results.packets import packet_notes
 from simian_army.results.pods import NAMED

@@ -7,12 +7,12 @@ from datetime import datetime
 from enum import StrEnum
 from typing import Any
 
-from simian_army.core.approvals import PendingApproval
-from simian_army.core.attempts import Attempt
-from simian_army.core.events import Phase
-from simian_army.core.model import Halt
-from simian_army.core.resilience.names import TEST_POD
-from simian_army.core.values import Value, replace
+from simian_army.core.events.approvals import PendingApproval
+from simian_army.core.events.attempts import Attempt
+from simian_army.core.events.event import Phase
+from simian_army.core.model.entities import Halt
+from simian_army.core.model.resilience.names import TEST_POD
+from simian_army.core.util.values import Value, replace
 from simian_army.results import summary_codes as codes
 from simian_army.results.explanation import Advice
 from simian_army.results.failures import WorkloadFailure

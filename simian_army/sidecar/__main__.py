@@ -7,7 +7,7 @@ import threading
 
 import msgspec
 
-from simian_army.core.clock import SystemClock
+from simian_army.core.util.clock import SystemClock
 from simian_army.sidecar.proxy_pod.controller import ProxyController
 from simian_army.sidecar.proxy_pod.messages import ProxyStatus, read_spec
 

@@ -15,8 +15,8 @@ import threading
 from contextlib import suppress
 from pathlib import Path
 
-from simian_army.core.clock import Clock, SystemClock
-from simian_army.core.kubernetes.crash_program import WAKE_SECONDS, ExitCode
+from simian_army.core.model.kubernetes.crash_program import WAKE_SECONDS, ExitCode
+from simian_army.core.util.clock import Clock, SystemClock
 
 _WAKE_EVERY = 0.0002
 """Seconds between signals. The kernel checks the limit only if a timer tick finds the process running."""

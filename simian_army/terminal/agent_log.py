@@ -8,15 +8,15 @@ import threading
 
 from msgspec import Struct, field
 
-from simian_army.core.events import AuditEvent, Phase, target_name
-from simian_army.core.log_lines import without_commands
-from simian_army.core.payloads.base import AnyData
-from simian_army.core.payloads.faults import CheckedData, PendingData
-from simian_army.core.payloads.findings import FindingData
-from simian_army.core.printed_commands import simian
-from simian_army.core.severity import severity_of
-from simian_army.core.text import tally
-from simian_army.core.times import TimeForm, format_time
+from simian_army.core.events.event import AuditEvent, Phase, target_name
+from simian_army.core.events.payloads.base import AnyData
+from simian_army.core.events.payloads.faults import CheckedData, PendingData
+from simian_army.core.events.payloads.findings import FindingData
+from simian_army.core.events.severity import severity_of
+from simian_army.core.util.log_lines import without_commands
+from simian_army.core.util.printed_commands import simian
+from simian_army.core.util.text import tally
+from simian_army.core.util.times import TimeForm, format_time
 from simian_army.monitoring.log import log_line
 from simian_army.results.denials import brief_denial_text
 from simian_army.results.explanation import Explanation

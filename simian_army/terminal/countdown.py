@@ -8,9 +8,9 @@ from math import ceil
 
 from msgspec import Struct
 
-from simian_army.core.clock import Clock
-from simian_army.core.text import span
-from simian_army.core.values import replace
+from simian_army.core.util.clock import Clock
+from simian_army.core.util.text import span
+from simian_army.core.util.values import replace
 from simian_army.results.record import RunRecord
 from simian_army.results.running import HELD, Wait
 from simian_army.results.view import RunView

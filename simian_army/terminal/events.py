@@ -5,12 +5,12 @@ from __future__ import annotations
 from collections.abc import Iterable, Sequence
 from typing import TYPE_CHECKING
 
-from simian_army.core.events import AuditEvent, Phase, target_name
-from simian_army.core.payloads.base import AnyData
-from simian_army.core.payloads.faults import CheckedData, EndData, IntentData, PendingData
-from simian_army.core.payloads.runs import SummaryData
-from simian_army.core.times import format_time
-from simian_army.core.waivers import waive_options
+from simian_army.core.events.event import AuditEvent, Phase, target_name
+from simian_army.core.events.payloads.base import AnyData
+from simian_army.core.events.payloads.faults import CheckedData, EndData, IntentData, PendingData
+from simian_army.core.events.payloads.runs import SummaryData
+from simian_army.core.model.waivers import waive_options
+from simian_army.core.util.times import format_time
 from simian_army.results.denials import STATES, waivers_to_allow
 from simian_army.results.pending_runs import how_to_reject
 from simian_army.results.phrases import describe_measuring_gap, monkey_text, short_names
@@ -19,8 +19,8 @@ from simian_army.terminal.needs import print_needs, print_rerun
 from simian_army.terminal.output import command, note, remedy, say
 
 if TYPE_CHECKING:
-    from simian_army.core.approvals import PendingApproval
-    from simian_army.core.model import Finding
+    from simian_army.core.events.approvals import PendingApproval
+    from simian_army.core.model.entities import Finding
 
 
 WOULD_BE = "would be injected"

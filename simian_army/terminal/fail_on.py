@@ -13,10 +13,10 @@ from typing import Annotated
 import typer
 
 from simian_army.app.context import Context
-from simian_army.core.errors import Refused
-from simian_army.core.resilience.model import ResilienceReport
-from simian_army.core.text import join_first
-from simian_army.core.values import Value
+from simian_army.core.model.resilience.model import ResilienceReport
+from simian_army.core.util.errors import Refused
+from simian_army.core.util.text import join_first
+from simian_army.core.util.values import Value
 from simian_army.results.model import EXIT_CODES, INCOMPLETE, Result, result
 from simian_army.results.resilience.untested import untested_found
 from simian_army.terminal import output

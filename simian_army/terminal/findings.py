@@ -6,15 +6,15 @@ from collections import Counter, defaultdict
 from collections.abc import Mapping, Sequence
 from typing import TYPE_CHECKING
 
-from simian_army.core.printed_commands import simian
-from simian_army.core.targets import is_whole_group
-from simian_army.core.text import counted, join_first
+from simian_army.core.model.targets import is_whole_group
+from simian_army.core.util.printed_commands import simian
+from simian_army.core.util.text import counted, join_first
 from simian_army.monkeys.conformity.monkey import REASONS
 from simian_army.results.phrases import workload_names
 from simian_army.terminal import output
 
 if TYPE_CHECKING:
-    from simian_army.core.model import Finding, Target
+    from simian_army.core.model.entities import Finding, Target
 
 SEVERITIES = ("error", "warning", "info")
 

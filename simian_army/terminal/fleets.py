@@ -14,10 +14,10 @@ from contextlib import suppress
 from functools import partial
 from pathlib import Path
 
-from simian_army.core.errors import SimianError, UsageError
-from simian_army.core.printed_commands import UNKNOWN, Destination, set_destination, thread_destination
-from simian_army.core.threads import in_background
-from simian_army.core.values import Value
+from simian_army.core.util.errors import SimianError, UsageError
+from simian_army.core.util.printed_commands import UNKNOWN, Destination, set_destination, thread_destination
+from simian_army.core.util.threads import in_background
+from simian_army.core.util.values import Value
 from simian_army.terminal import output
 
 SUFFIXES = (".yaml", ".yml")

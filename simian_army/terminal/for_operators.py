@@ -4,9 +4,9 @@ from __future__ import annotations
 
 from collections.abc import Mapping
 
-from simian_army.core.model import Json
-from simian_army.core.params import admin_params
-from simian_army.core.resilience.masking import MASK
+from simian_army.core.model.entities import Json
+from simian_army.core.model.params import admin_params
+from simian_army.core.model.resilience.masking import MASK
 
 _REPLACED_VALUES = ("undo", "before", "left")
 """The keys that store or quote what a fault replaced, such as a password in a ConfigMap."""
@@ -17,7 +17,7 @@ def for_operator(data: Json) -> Json:
 
     Such a parameter may be the value for a Secret, or a command line with a token.
     """
-    from simian_army.core.plugins import installed  # only an operator's output needs the plug-ins
+    from simian_army.core.plugins.discovery import installed  # only an operator's output needs the plug-ins
 
     shown = {key: value for key, value in data.items() if key not in _REPLACED_VALUES}
     if isinstance(step := data.get("step"), Mapping):

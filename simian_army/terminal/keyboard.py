@@ -6,7 +6,7 @@ import os
 import sys
 from contextlib import suppress
 
-from simian_army.core.remote_user import remote_user
+from simian_army.core.util.remote_user import remote_user
 
 
 def has_keyboard() -> bool:

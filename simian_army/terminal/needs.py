@@ -4,8 +4,8 @@ from __future__ import annotations
 
 from collections.abc import Sequence
 
-from simian_army.core.needs import Need
-from simian_army.core.waivers import Waiver, waive_options
+from simian_army.core.model.unmet_needs import Need
+from simian_army.core.model.waivers import Waiver, waive_options
 from simian_army.results.phrases import short_names
 from simian_army.terminal import output
 

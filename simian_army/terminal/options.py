@@ -11,19 +11,19 @@ from zoneinfo import ZoneInfo, ZoneInfoNotFoundError
 
 import typer
 
-from simian_army.core import printed_commands
-from simian_army.core.durations import parse_duration
-from simian_army.core.errors import ConfigError, Mistake, UsageError
-from simian_army.core.namespaced_names import confine
-from simian_army.core.printed_commands import CONFIG_VARIABLE
-from simian_army.core.remote_user import remote_user
-from simian_army.core.text import quoted
-from simian_army.core.times import fleet_zone, format_time
+from simian_army.core.model.namespaced_names import confine
+from simian_army.core.util import printed_commands
+from simian_army.core.util.durations import parse_duration
+from simian_army.core.util.errors import ConfigError, Mistake, UsageError
+from simian_army.core.util.printed_commands import CONFIG_VARIABLE
+from simian_army.core.util.remote_user import remote_user
+from simian_army.core.util.text import quoted
+from simian_army.core.util.times import fleet_zone, format_time
 from simian_army.terminal import output
 
 if TYPE_CHECKING:
     from simian_army.config.load import LoadedConfig
-    from simian_army.core.clock import Clock
+    from simian_army.core.util.clock import Clock
 
 
 DEFAULT_CONFIG = printed_commands.DEFAULT_CONFIG

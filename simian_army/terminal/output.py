@@ -18,19 +18,19 @@ from typing import TYPE_CHECKING, Any, NamedTuple
 
 import typer
 
-from simian_army.core import log
-from simian_army.core.errors import UsageError
-from simian_army.core.log_lines import json_without_commands, message_lines, safe_line, without_commands
-from simian_army.core.payloads.older_keys import with_todays_keys
-from simian_army.core.printed_commands import EMBEDDED, SHELL_COMMANDS, as_called
-from simian_army.core.remote_user import is_restricted_session, remote_user
-from simian_army.core.resilience.masking import without_request_values
-from simian_army.core.text import counted, span
-from simian_army.core.times import TimeForm, format_time
+from simian_army.core.events.payloads.older_keys import with_todays_keys
+from simian_army.core.model.resilience.masking import without_request_values
+from simian_army.core.util import log
+from simian_army.core.util.errors import UsageError
+from simian_army.core.util.log_lines import json_without_commands, message_lines, safe_line, without_commands
+from simian_army.core.util.printed_commands import EMBEDDED, SHELL_COMMANDS, as_called
+from simian_army.core.util.remote_user import is_restricted_session, remote_user
+from simian_army.core.util.text import counted, span
+from simian_army.core.util.times import TimeForm, format_time
 from simian_army.terminal.for_operators import for_operator
 
 if TYPE_CHECKING:
-    from simian_army.core.events import AuditEvent
+    from simian_army.core.events.event import AuditEvent
 
 TITLE_WIDTH = 9
 """The width, in characters, of the left margin in which ``section()`` prints its title."""

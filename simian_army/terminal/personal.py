@@ -12,11 +12,11 @@ from typing import TYPE_CHECKING, Annotated, Any
 
 import typer
 
-from simian_army.core.errors import ConfigError, UsageError
-from simian_army.core.printed_commands import CONTEXT
-from simian_army.core.resilience.addresses import parse_dependency
-from simian_army.core.resilience.routes import mask_request
-from simian_army.core.text import quoted
+from simian_army.core.model.resilience.addresses import parse_dependency
+from simian_army.core.model.resilience.routes import mask_request
+from simian_army.core.util.errors import ConfigError, UsageError
+from simian_army.core.util.printed_commands import CONTEXT
+from simian_army.core.util.text import quoted
 from simian_army.terminal import output
 from simian_army.terminal.fleets import config_files
 from simian_army.terminal.options import DEFAULT_CONFIG, parse_option

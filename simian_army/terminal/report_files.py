@@ -6,8 +6,8 @@ import json
 from collections.abc import Callable, Sequence
 from pathlib import Path
 
-from simian_army.core.errors import UsageError
-from simian_army.core.model import Json
+from simian_army.core.model.entities import Json
+from simian_army.core.util.errors import UsageError
 from simian_army.report.formats import Format, format_of
 from simian_army.report.model import Report
 from simian_army.terminal import output

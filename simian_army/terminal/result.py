@@ -7,10 +7,10 @@ from datetime import timedelta
 from typing import Any
 
 from simian_army.app.context import Context
-from simian_army.core.events import AuditEvent, Phase
-from simian_army.core.grouping import group_by
-from simian_army.core.printed_commands import simian
-from simian_army.core.values import Value
+from simian_army.core.events.event import AuditEvent, Phase
+from simian_army.core.util.grouping import group_by
+from simian_army.core.util.printed_commands import simian
+from simian_army.core.util.values import Value
 from simian_army.results.explanation import Explanation
 from simian_army.results.measurements import STAGES, measurements_in, to_data, values_in
 from simian_army.results.model import STUCK, Result, ResultKind, sentence

@@ -4,7 +4,7 @@ from __future__ import annotations
 
 from collections.abc import Sequence
 
-from simian_army.core.times import TimeForm, format_time, zone_name
+from simian_army.core.util.times import TimeForm, format_time, zone_name
 from simian_army.report import coverage as coverage_text
 from simian_army.report import words
 from simian_army.report.model import Cause, PeriodReport, Report, Section

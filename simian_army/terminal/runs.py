@@ -6,16 +6,16 @@ from collections.abc import Iterable, Sequence
 from textwrap import shorten
 from typing import TYPE_CHECKING, NamedTuple
 
-from simian_army.core.events import AuditEvent, Phase
-from simian_army.core.fault_events import finding_of
-from simian_army.core.grouping import group_by
-from simian_army.core.payloads.base import EventData
-from simian_army.core.payloads.runs import SummaryData
-from simian_army.core.printed_commands import simian
-from simian_army.core.severity import continuing_outages
-from simian_army.core.targets import owners_of
-from simian_army.core.text import counted, span, tally
-from simian_army.core.values import replace
+from simian_army.core.events.event import AuditEvent, Phase
+from simian_army.core.events.fault_events import finding_of
+from simian_army.core.events.payloads.base import EventData
+from simian_army.core.events.payloads.runs import SummaryData
+from simian_army.core.events.severity import continuing_outages
+from simian_army.core.model.targets import owners_of
+from simian_army.core.util.grouping import group_by
+from simian_army.core.util.printed_commands import simian
+from simian_army.core.util.text import counted, span, tally
+from simian_army.core.util.values import replace
 from simian_army.results.denials import denied_counts, ineligible_counts, refusals
 from simian_army.results.explanation import Advice, Explanation
 from simian_army.results.failures import WorkloadFailure, failures_in

@@ -5,8 +5,8 @@ from __future__ import annotations
 from collections.abc import Iterator, Sequence
 from typing import Any
 
-from simian_army.core.attempts import Attempt
-from simian_army.core.model import Halt
+from simian_army.core.events.attempts import Attempt
+from simian_army.core.model.entities import Halt
 from simian_army.safety.halts.reader import SourceAnswer
 
 

@@ -12,10 +12,10 @@ from typing import Any
 from botocore.config import Config
 from botocore.session import Session
 
-from simian_army.core import marks
-from simian_army.core.clock import SystemClock
-from simian_army.core.model import Json, Mark, Selector, Target
-from simian_army.core.values import replace as replace_value
+from simian_army.core.model import marks
+from simian_army.core.model.entities import Json, Mark, Selector, Target
+from simian_army.core.util.clock import SystemClock
+from simian_army.core.util.values import replace as replace_value
 from simian_army.embedded.aws import REGION, SEEDING, CloudServer
 from simian_army.embedded.aws_additions.ssm import Ssm
 from simian_army.platforms.aws import marks as aws_marks

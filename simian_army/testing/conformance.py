@@ -7,9 +7,9 @@ from collections.abc import Callable, Mapping, Sequence
 from dataclasses import dataclass
 from typing import Any, ClassVar
 
-from simian_army.core.model import NOTHING, Json
-from simian_army.core.protocols import missing_members
-from simian_army.core.values import PublicValue
+from simian_army.core.model.entities import NOTHING, Json
+from simian_army.core.plugins.protocols import missing_members
+from simian_army.core.util.values import PublicValue
 from simian_army.testing.checks import concurrent_changes, crashes, declarations, effects, lost_mark, places
 from simian_army.testing.lifecycle import FaultHarness
 from simian_army.testing.world import Opens, World

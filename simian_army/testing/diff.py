@@ -6,7 +6,7 @@ import json
 from collections.abc import Mapping
 from typing import Any
 
-from simian_army.core.model import Json
+from simian_army.core.model.entities import Json
 
 type Path = tuple[str, ...]
 """The keys that lead to a field, starting with the object's name: ``("node n1", "spec", "unschedulable")``."""

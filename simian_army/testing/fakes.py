@@ -9,8 +9,8 @@ from dataclasses import dataclass, field
 from datetime import UTC, datetime, timedelta
 from typing import Any
 
-from simian_army.core.errors import Conflict, Gone, SimianError
-from simian_army.core.model import Json, Mark, Target
+from simian_army.core.model.entities import Json, Mark, Target
+from simian_army.core.util.errors import Conflict, Gone, SimianError
 from simian_army.embedded.kube.errors import ApiError
 from simian_army.embedded.kube.patches import json_patch
 from simian_army.platforms.kubernetes import marks

@@ -8,7 +8,7 @@ from typing import Any
 
 from msgspec import Struct, field, json, structs
 
-from simian_army.core.clock import Clock
+from simian_army.core.util.clock import Clock
 from simian_army.embedded.kube.cluster import Cluster
 from simian_army.embedded.kube.objects import put, space_of, status_of
 from simian_army.embedded.kube.store import Key

@@ -6,12 +6,12 @@ from collections.abc import Collection, Iterator, Mapping, Sequence
 from contextlib import closing, contextmanager
 from typing import Any
 
-from simian_army.core import marks
-from simian_army.core.model import NOTHING, Json, Mark, Selector, Target
-from simian_army.core.packets import InjectorSettings
-from simian_army.core.ports.kubernetes import CommandResult, ProxyPodSettings
-from simian_army.core.resilience.names import POD_PREFIX
-from simian_army.core.values import replace
+from simian_army.core.evidence.packets import InjectorSettings
+from simian_army.core.model import marks
+from simian_army.core.model.entities import NOTHING, Json, Mark, Selector, Target
+from simian_army.core.model.resilience.names import POD_PREFIX
+from simian_army.core.plugins.ports.kubernetes import CommandResult, ProxyPodSettings
+from simian_army.core.util.values import replace
 from simian_army.embedded.kube.objects import controller_of, leaving, meta, name_of, space_of, uid_of
 from simian_army.embedded.kube.resources import Resource
 from simian_army.embedded.kube.store import Key

@@ -9,14 +9,14 @@ from dataclasses import replace
 from datetime import timedelta
 from typing import Any
 
-from simian_army.core import marks
-from simian_army.core.clock import Clock, SystemClock
-from simian_army.core.errors import Conflict
-from simian_army.core.fault_events import fault_json, fault_of_json
+from simian_army.core.events.fault_events import fault_json, fault_of_json
 from simian_army.core.fault_options import FaultOptions
-from simian_army.core.model import NOTHING, Evidence, Fault, Json, Mark, Selector, Target
-from simian_army.core.protocols import FaultKind
-from simian_army.core.values import PublicValue
+from simian_army.core.model import marks
+from simian_army.core.model.entities import NOTHING, Evidence, Fault, Json, Mark, Selector, Target
+from simian_army.core.plugins.protocols import FaultKind
+from simian_army.core.util.clock import Clock, SystemClock
+from simian_army.core.util.errors import Conflict
+from simian_army.core.util.values import PublicValue
 from simian_army.testing.diff import changed_paths, json_error, path_text, revert_errors
 from simian_army.testing.port_failures import CallWatcher
 from simian_army.testing.world import SkipsTime, World

@@ -7,13 +7,19 @@ from dataclasses import dataclass, field
 from enum import StrEnum
 from typing import Any
 
-from simian_army.core.errors import PlatformError, SimianError, Unknown
-from simian_army.core.ports.toxiproxy import Removal
+from simian_army.core.plugins.ports.toxiproxy import Removal
+from simian_army.core.util.errors import PlatformError, SimianError, Unknown
 
 MAX_CALLS = 500
 """A fault kind that makes more calls than this through one ``CallWatcher`` is assumed to be in an infinite loop."""
 
-_VALUE_MODULES = ("builtins", "datetime", "collections", "simian_army.core.model", "simian_army.core.ports.kubernetes")
+_VALUE_MODULES = (
+    "builtins",
+    "datetime",
+    "collections",
+    "simian_army.core.model.entities",
+    "simian_army.core.plugins.ports.kubernetes",
+)
 """The modules that define plain data types.
 
 ``CallWatcher`` records the calls to a platform client. If a call returns an object whose type is not from one of these

@@ -11,8 +11,8 @@ from collections.abc import Sequence
 from contextlib import suppress
 from typing import Any
 
-from simian_army.core.clock import SystemClock
-from simian_army.core.kubernetes.crash_program import COMMAND, KILLED
+from simian_army.core.model.kubernetes.crash_program import COMMAND, KILLED
+from simian_army.core.util.clock import SystemClock
 from simian_army.embedded.kube.errors import ApiError
 from simian_army.embedded.kube.objects import controller_of, name_of, uid_of
 from simian_army.embedded.kube.request import Request, Route, route

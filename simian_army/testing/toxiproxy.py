@@ -8,7 +8,7 @@ from collections.abc import Collection, Iterator, Sequence
 from contextlib import closing, contextmanager
 from typing import Any
 
-from simian_army.core.model import Json, Mark, Selector, Target
+from simian_army.core.model.entities import Json, Mark, Selector, Target
 from simian_army.embedded.toxiproxy.server import ToxiServer
 from simian_army.platforms.toxiproxy.marks import parse
 from simian_army.platforms.toxiproxy.platform import Toxiproxy

@@ -7,8 +7,8 @@ from contextlib import AbstractContextManager
 from datetime import timedelta
 from typing import Any, Protocol, runtime_checkable
 
-from simian_army.core.model import Json, Mark, Target
-from simian_army.core.values import Value
+from simian_army.core.model.entities import Json, Mark, Target
+from simian_army.core.util.values import Value
 
 
 class World(Protocol):

@@ -7,8 +7,8 @@ import typer
 
 from simian_army.actions.allowlist import ALLOWED
 from simian_army.cli.commands import COMMANDS, app
-from simian_army.core.errors import Refused
-from simian_army.core.params import admin_params, find_admin_values
+from simian_army.core.model.params import admin_params, find_admin_values
+from simian_army.core.util.errors import Refused
 from tests.stories.operators.fleet import session_of
 from tools.built_in import built_in_faults
 from tools.command import run_simian

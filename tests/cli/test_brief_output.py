@@ -9,8 +9,8 @@ from functools import cache
 
 import pytest
 
-from simian_army.core.resilience.nouns import PROCESS
-from simian_army.core.values import replace
+from simian_army.core.model.resilience.nouns import PROCESS
+from simian_army.core.util.values import replace
 from simian_army.features.resilience.actions import compose, local_run
 from simian_army.features.resilience.planning.plan import Dependency
 from simian_army.features.resilience.replicas.local.planning import DRAIN, unobservable_checks

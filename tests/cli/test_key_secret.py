@@ -8,7 +8,7 @@ from collections.abc import Iterator
 import pytest
 
 from simian_army.cli.init import write_key
-from simian_army.core.errors import UsageError
+from simian_army.core.util.errors import UsageError
 from simian_army.embedded.kube.server import KubeServer
 from simian_army.platforms.kubernetes.own_objects import OwnSecrets
 from simian_army.platforms.kubernetes.platform import Kubernetes

@@ -31,7 +31,7 @@ def test_agent_without_a_terminal_does_not_load_rich() -> None:
 
 
 def test_the_plug_ins_load_without_boto3_which_would_cost_each_agent_18_megabytes() -> None:
-    imports = "import sys; from simian_army.core.plugins import entry_points"
+    imports = "import sys; from simian_army.core.plugins.discovery import entry_points"
     load = "[point.load() for point in entry_points() if point.group.endswith(('faults', 'monkeys'))]"
     program = f"{imports}; {load}; sys.exit('botocore' in sys.modules)"
     assert subprocess.run([sys.executable, "-c", program], timeout=120, check=False).returncode == 0

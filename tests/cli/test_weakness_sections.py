@@ -7,8 +7,8 @@ from pathlib import Path
 
 import pytest
 
-from simian_army.core.resilience.model import ResilienceReport, ResilienceTest, Weakness
-from simian_army.core.resilience.names import SHUTDOWN
+from simian_army.core.model.resilience.model import ResilienceReport, ResilienceTest, Weakness
+from simian_army.core.model.resilience.names import SHUTDOWN
 from simian_army.features.resilience.cli.printer import ProgressPrinter
 from simian_army.features.resilience.registry import all_checks
 

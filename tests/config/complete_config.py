@@ -11,7 +11,7 @@ from typing import Any
 from simian_army.config.load import LoadedConfig, load
 from simian_army.config.plugin_checks import check_use
 from simian_army.config.yaml_text import parse
-from simian_army.core.errors import ConfigError
+from simian_army.core.util.errors import ConfigError
 
 COMPLETE = """\
 fleet: shop-eu

@@ -9,7 +9,7 @@ from pathlib import Path
 from simian_army.config.gameday import KnownNames
 from simian_army.config.load import LoadedConfig, load
 from simian_army.config.plugin_checks import check_use
-from simian_army.core.plugins import installed
+from simian_army.core.plugins.discovery import installed
 
 KNOWN = KnownNames(
     {"pods": timedelta(minutes=5), "nodes": timedelta(hours=1)},

@@ -14,9 +14,9 @@ from simian_army.app.context import open_context, read_config
 from simian_army.config.changes import ConfigWatcher
 from simian_army.config.compared_settings import compared_settings
 from simian_army.config.load import LoadedConfig
-from simian_army.core.errors import LedgerError
-from simian_army.core.events import AuditEvent
-from simian_army.core.values import replace
+from simian_army.core.events.event import AuditEvent
+from simian_army.core.util.errors import LedgerError
+from simian_army.core.util.values import replace
 from simian_army.engine.outbox import Outbox
 
 CONFIG = """\

@@ -8,7 +8,7 @@ from pathlib import Path
 
 import pytest
 
-from simian_army.core.errors import ConfigError
+from simian_army.core.util.errors import ConfigError
 from simian_army.counters.request_sources import PRESETS, CountedService, RequestSource
 from tests.config.complete_config import load_with, mistakes_with
 

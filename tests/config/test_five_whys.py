@@ -9,7 +9,7 @@ from hypothesis import given
 from hypothesis import strategies as st
 
 from simian_army.config.five_whys import LEVELS, load_analysis, written
-from simian_army.core.errors import ConfigError
+from simian_army.core.util.errors import ConfigError
 
 WHY = "  - {why: a, remedy: b, owner: c}\n"
 

@@ -9,7 +9,7 @@ import pytest
 
 from simian_army.agent.game_day_steps import step_of
 from simian_army.config.gameday import load_gameday
-from simian_army.core.errors import ConfigError
+from simian_army.core.util.errors import ConfigError
 from tests.config.samples import KNOWN
 
 HOME = Path(__file__).parents[2]

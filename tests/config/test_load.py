@@ -11,7 +11,7 @@ import yaml
 
 from simian_army.config.load import load, load_for_revert, load_monkeys
 from simian_army.config.plugin_checks import check_use, fault_names, monkey_of
-from simian_army.core.errors import ConfigError
+from simian_army.core.util.errors import ConfigError
 from simian_army.monkeys.chaos import ChaosMonkey
 from tests.config.samples import KEY, MINIMAL, load_text
 

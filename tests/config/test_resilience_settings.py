@@ -4,7 +4,7 @@ import pytest
 
 from simian_army.config.reading import read_section
 from simian_army.config.resilience.section import ResilienceSection
-from simian_army.core.errors import UsageError
+from simian_army.core.util.errors import UsageError
 from simian_army.features.resilience.actions.options import parse_outage
 
 

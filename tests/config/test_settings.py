@@ -15,8 +15,8 @@ from simian_army.app.monkeys import schedule_of
 from simian_army.config.platforms import Aws
 from simian_army.config.reading import read_section
 from simian_army.config.schema import Settings
-from simian_army.core.params import Param
-from simian_army.core.patterns import Scopes
+from simian_army.core.model.params import Param
+from simian_army.core.util.patterns import Scopes
 from simian_army.safety.budget import Limits
 from simian_army.scheduler.working_days import Rate, WorkingDays
 from tests.config.complete_config import load_with

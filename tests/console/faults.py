@@ -6,9 +6,9 @@ from datetime import timedelta
 
 from simian_army.app.build import App
 from simian_army.app.context import open_context, read_config
-from simian_army.core.events import Phase, Run
-from simian_army.core.fault_events import fault_json
-from simian_army.core.model import Fault, Halt, Target
+from simian_army.core.events.event import Phase, Run
+from simian_army.core.events.fault_events import fault_json
+from simian_army.core.model.entities import Fault, Halt, Target
 from tests.stories.shop import (
     Shop,
     run_monkey,

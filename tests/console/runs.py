@@ -5,7 +5,7 @@ from __future__ import annotations
 import pytest
 
 from simian_army.app.context import open_context, read_config
-from simian_army.core.events import AuditEvent, Phase
+from simian_army.core.events.event import AuditEvent, Phase
 from tests.stories.shop import Shop
 
 with_and_without_agent = pytest.mark.parametrize("agent", [True, False], ids=["by the agent", "alone"])

@@ -7,7 +7,7 @@ import pytest
 from simian_army.app.actors import ANONYMOUS
 from simian_army.app.context import read_config
 from simian_army.console.secret import LIFETIME, add_secret, issue_secret
-from simian_army.core.errors import ConfigError
+from simian_army.core.util.errors import ConfigError
 from tests.console.faults import cordon, halt_of
 from tests.console.visitor import Visitor, visiting
 from tests.stories.shop import CORDON_NODES, EVICT_PODS, KEY, Shop, running_agent

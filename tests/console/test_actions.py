@@ -8,8 +8,8 @@ from functools import partial
 import pytest
 
 from simian_army.actions.halt import halt_fleet
-from simian_army.core.events import Phase
-from simian_army.core.threads import in_background
+from simian_army.core.events.event import Phase
+from simian_army.core.util.threads import in_background
 from tests.console.faults import cordon, halt_of
 from tests.console.runs import events
 from tests.console.visitor import visiting

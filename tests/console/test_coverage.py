@@ -7,8 +7,8 @@ import re
 import pytest
 
 from simian_army.console import coverage
-from simian_army.core.events import Phase
-from simian_army.core.payloads.results import AnalysisData
+from simian_army.core.events.event import Phase
+from simian_army.core.events.payloads.results import AnalysisData
 from tests.console.visitor import Reply, Visitor, visiting
 from tests.stories.failures import DELETE_WEB, run_that_fails
 from tests.stories.resilience_results import DROPS_REQUESTS, record_test

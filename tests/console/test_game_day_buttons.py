@@ -11,9 +11,9 @@ import pytest
 
 from simian_army.app.context import open_context, read_config
 from simian_army.config.gameday import load_gameday
-from simian_army.core.payloads.game_days import DayStartData
-from simian_army.core.threads import in_background
-from simian_army.core.waivers import Waiver
+from simian_army.core.events.payloads.game_days import DayStartData
+from simian_army.core.model.waivers import Waiver
+from simian_army.core.util.threads import in_background
 from simian_army.features.gameday.build import known_names
 from simian_army.features.gameday.leader import DayOptions
 from simian_army.features.gameday.log import GameDayLog

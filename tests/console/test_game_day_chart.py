@@ -17,9 +17,9 @@ from simian_army.console.game_day.plots import plots_of
 from simian_army.console.game_day.shown_day import ShownDay, read_day
 from simian_army.console.game_day.time_line import time_line_of
 from simian_army.console.server import open_console
-from simian_army.core.events import Phase
-from simian_army.core.fault_events import fault_json
-from simian_army.core.model import Fault
+from simian_army.core.events.event import Phase
+from simian_army.core.events.fault_events import fault_json
+from simian_army.core.model.entities import Fault
 from simian_army.features.gameday.log import GameDayLog
 from simian_army.report.charts import WIDTH
 from simian_army.results.game_day_progress import FOR_PERSON, FOR_RESUME, FOR_TIME, GameDayProgress

@@ -8,9 +8,9 @@ import pytest
 from simian_army.app.context import open_context, read_config
 from simian_army.console import history
 from simian_army.console.history import Filters, find_runs
-from simian_army.core.clock import SystemClock
-from simian_army.core.events import EventFactory, Phase, Run
-from simian_army.core.values import replace
+from simian_army.core.events.event import EventFactory, Phase, Run
+from simian_army.core.util.clock import SystemClock
+from simian_army.core.util.values import replace
 from simian_army.ledger.ledger import SqlLedger
 from simian_army.results.outcomes import outcome_data
 from simian_army.results.runs import result_of

@@ -10,9 +10,9 @@ from http import HTTPStatus
 import pytest
 
 from simian_army.app.context import read_config
-from simian_army.core.errors import ConfigError
-from simian_army.core.events import Phase
-from simian_army.core.payloads.faults import IntentData
+from simian_army.core.events.event import Phase
+from simian_army.core.events.payloads.faults import IntentData
+from simian_army.core.util.errors import ConfigError
 from tests.console.runs import events, with_and_without_agent
 from tests.console.visitor import Reply, Visitor, visiting
 from tests.stories.failures import DELETE_WEB, run_that_fails, simian

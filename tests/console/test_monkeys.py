@@ -6,10 +6,10 @@ from http import HTTPStatus
 
 import pytest
 
-from simian_army.core.events import Phase
-from simian_army.core.payloads.faults import IntentData
-from simian_army.core.payloads.fleet import RequestData
-from simian_army.core.waivers import Waiver
+from simian_army.core.events.event import Phase
+from simian_army.core.events.payloads.faults import IntentData
+from simian_army.core.events.payloads.fleet import RequestData
+from simian_army.core.model.waivers import Waiver
 from tests.console.game_days import MAY_START
 from tests.console.runs import events, with_and_without_agent
 from tests.console.visitor import Reply, Visitor, visiting

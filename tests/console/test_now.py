@@ -14,10 +14,10 @@ from simian_army.agent.client import AgentClient
 from simian_army.app.context import open_context, read_config
 from simian_army.config.gameday import load_gameday
 from simian_army.console import fleet_state
-from simian_army.core.errors import LedgerError
-from simian_army.core.events import EventFactory, Phase, Run
-from simian_army.core.marks import ANNOTATION, LABEL
-from simian_army.core.targets import HALT
+from simian_army.core.events.event import EventFactory, Phase, Run
+from simian_army.core.model.marks import ANNOTATION, LABEL
+from simian_army.core.model.targets import HALT
+from simian_army.core.util.errors import LedgerError
 from simian_army.engine import revert
 from simian_army.features.gameday.build import known_names
 from simian_army.features.gameday.leader import DayOptions

@@ -21,7 +21,7 @@ from simian_army.app.context import read_config
 from simian_army.cli.run import AgentProcess
 from simian_army.console.pages import Pages
 from simian_army.console.secret import issue_secret
-from simian_army.core.clock import SystemClock
+from simian_army.core.util.clock import SystemClock
 from tests.console.visitor import Visitor, visiting
 from tests.stories.shop import CORDON_NODES, Shop
 from tests.stories.team import terminal

@@ -8,7 +8,7 @@ import pytest
 from playwright.sync_api import expect
 
 from simian_army.console import coverage
-from simian_army.core.values import replace
+from simian_army.core.util.values import replace
 from simian_army.report.web_page import write_coverage
 from simian_army.results.coverage import Cell
 from tests.chromium import DESKTOP, PHONE, Tabs, barriers

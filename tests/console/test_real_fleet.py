@@ -10,9 +10,9 @@ from playwright.sync_api import Page, expect
 
 from simian_army.app.build import App
 from simian_army.console import coverage, routes
-from simian_army.core.approvals import approval_key
-from simian_army.core.events import Phase
-from simian_army.core.model import Json
+from simian_army.core.events.approvals import approval_key
+from simian_army.core.events.event import Phase
+from simian_army.core.model.entities import Json
 from tests.chromium import Tabs
 from tests.console.visitor import visiting
 from tests.stories.large_fleet import FAILING, open_large_fleet

@@ -6,8 +6,8 @@ import pytest
 from playwright.sync_api import Locator, expect
 
 from simian_army.console.tickets import issue_ticket
-from simian_army.core.approvals import approval_key
-from simian_army.core.events import Phase
+from simian_army.core.events.approvals import approval_key
+from simian_army.core.events.event import Phase
 from tests.chromium import PHONE, Tabs, barriers
 from tests.console.runs import events, with_and_without_agent
 from tests.console.visitor import visiting

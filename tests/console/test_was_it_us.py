@@ -9,11 +9,11 @@ from zoneinfo import ZoneInfo
 import pytest
 
 from simian_army.console.was_it_us import parse_time
-from simian_army.core.errors import UsageError
-from simian_army.core.events import Phase, Run
-from simian_army.core.kubernetes.pods import PodChange, PodEvent, PodReport, Preemption
-from simian_army.core.model import Target
-from simian_army.core.payloads.results import OutcomeData
+from simian_army.core.events.event import Phase, Run
+from simian_army.core.events.payloads.results import OutcomeData
+from simian_army.core.model.entities import Target
+from simian_army.core.model.kubernetes.pods import PodChange, PodEvent, PodReport, Preemption
+from simian_army.core.util.errors import UsageError
 from tests.console.faults import INJECTED, REVERTED, WEB, record
 from tests.console.visitor import Visitor, visiting
 from tests.console.was_it_us import ask

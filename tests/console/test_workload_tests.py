@@ -5,8 +5,8 @@ import re
 
 import pytest
 
-from simian_army.core.resilience.experiments import STOP, Conditions, Experiment
-from simian_army.core.values import replace
+from simian_army.core.model.resilience.experiments import STOP, Conditions, Experiment
+from simian_army.core.util.values import replace
 from tests.console.visitor import visiting
 from tests.stories.plotted_tests import PLOTTED, TEST, interruptions, simian
 from tests.stories.resilience_results import DRAINS, DROPS_REQUESTS, WEAKNESS, record_test

@@ -5,9 +5,9 @@ from __future__ import annotations
 from datetime import UTC, datetime, timedelta
 from zoneinfo import ZoneInfo
 
-from simian_army.core.model import Target
-from simian_army.core.printed_commands import EMBEDDED, Destination, set_destination
-from simian_army.core.spare import about_fault, stop_command
+from simian_army.core.model.entities import Target
+from simian_army.core.model.spared_days import about_fault, stop_command
+from simian_army.core.util.printed_commands import EMBEDDED, Destination, set_destination
 from tests.safety.scenes import instance, node, pod
 
 END = datetime(2026, 12, 22, 16, 5, 30, tzinfo=UTC)

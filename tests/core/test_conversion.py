@@ -11,7 +11,7 @@ from pathlib import Path
 import msgspec
 import pytest
 
-from simian_army.core.conversion import convert, create_decoder, create_schema, decode, decode_yaml
+from simian_army.core.util.conversion import convert, create_decoder, create_schema, decode, decode_yaml
 
 ROOT = Path(__file__).parents[2]
 
@@ -68,4 +68,4 @@ def test_one_thread_at_a_time_inspects_a_type(use):
 def test_linter_rejects_calls_that_bypass_the_lock(code):
     ruff = [Path(sys.executable).with_name("ruff"), "check", "--no-cache", "--stdin-filename", "simian_army/new.py"]
     checked = subprocess.run(ruff, input=code, cwd=ROOT, capture_output=True, text=True, check=False)
-    assert "simian_army.core.conversion" in checked.stdout
+    assert "simian_army.core.util.conversion" in checked.stdout

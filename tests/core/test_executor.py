@@ -4,7 +4,7 @@ import threading
 
 import pytest
 
-from simian_army.core.threads import Executor
+from simian_army.core.util.threads import Executor
 
 
 def fail() -> None:

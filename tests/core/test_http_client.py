@@ -6,8 +6,8 @@ from contextlib import closing
 
 import pytest
 
-from simian_army.core import http_client
-from simian_army.core.http_client import HttpClient, HttpError, download
+from simian_army.core.util import http_client
+from simian_army.core.util.http_client import HttpClient, HttpError, download
 from tests.platforms.kubernetes.proxies import relay
 from tests.stub_server import Reply, close, hang, reset_within, serving, trickle
 from tools.cluster.trust import Authority

@@ -7,7 +7,7 @@ from typing import Any, cast
 import pytest
 
 from simian_army.core.fault_options import FaultKinds
-from simian_army.core.values import LazyMapping
+from simian_army.core.util.values import LazyMapping
 
 
 def test_each_value_is_made_once_when_it_is_looked_up() -> None:

@@ -4,7 +4,7 @@ import socket
 
 import pytest
 
-from simian_army.core.listening import listen_at
+from simian_army.core.util.listening import listen_at
 
 
 @pytest.mark.parametrize(

@@ -2,7 +2,7 @@
 
 import pytest
 
-from simian_army.core.log import mask_secrets
+from simian_army.core.util.log import mask_secrets
 
 
 @pytest.mark.parametrize(

@@ -8,8 +8,8 @@ from io import StringIO
 import pytest
 import structlog
 
-from simian_army.core import log
-from simian_army.core.log_lines import safe_line
+from simian_army.core.util import log
+from simian_army.core.util.log_lines import safe_line
 from simian_army.monitoring.log import configure
 from simian_army.terminal import output
 

@@ -10,9 +10,9 @@ import pytest
 from hypothesis import given
 from hypothesis import strategies as st
 
-from simian_army.core import marks
-from simian_army.core.errors import Refused, UsageError
-from simian_army.core.model import Fault, Target
+from simian_army.core.model import marks
+from simian_army.core.model.entities import Fault, Target
+from simian_army.core.util.errors import Refused, UsageError
 from tests.marks import signed
 
 KEY = b"fleet key"

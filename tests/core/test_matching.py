@@ -6,7 +6,7 @@ from typing import Any
 
 import pytest
 
-from simian_army.core.kubernetes.label_selectors import compile_query, compile_selector, selector_to_query
+from simian_army.core.model.kubernetes.label_selectors import compile_query, compile_selector, selector_to_query
 
 LABELS: dict[str, dict[str, str]] = {"none": {}, "empty": {"a": ""}, "x": {"a": "x"}, "y": {"a": "y", "b": "5"}}
 

@@ -4,8 +4,8 @@ from __future__ import annotations
 
 import pytest
 
-from simian_army.core.membership import Membership, PriorMembership
-from simian_army.core.model import Fault, Target
+from simian_army.core.model.entities import Fault, Target
+from simian_army.core.model.membership import Membership, PriorMembership
 from simian_army.platforms.aws.groups import Group
 from simian_army.platforms.aws.resources.databases import health_of_members
 

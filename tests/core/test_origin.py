@@ -6,9 +6,9 @@ from dataclasses import dataclass, replace
 
 import pytest
 
-from simian_army.core.errors import Forbidden, PlatformError
-from simian_army.core.model import Evidence, Fault, Identity, Target
-from simian_army.core.origin import confirm_reverts
+from simian_army.core.events.origin import confirm_reverts
+from simian_army.core.model.entities import Evidence, Fault, Identity, Target
+from simian_army.core.util.errors import Forbidden, PlatformError
 
 EU = Identity("kubernetes", "eu", "https://api.example.com", authority="ca-1")
 FAULT = Fault("node-cordon", Target("kubernetes", "node", "uid", "node-a", "", "", None, {}), origin=EU)

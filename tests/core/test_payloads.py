@@ -9,13 +9,13 @@ from pkgutil import iter_modules
 
 import pytest
 
-from simian_army.core import payloads
-from simian_army.core.events import AuditEvent, Phase
-from simian_army.core.payloads.faults import EndData, IntentData
-from simian_army.core.payloads.fields import Payload
-from simian_army.core.payloads.results import OutcomeData
-from simian_army.core.payloads.runs import SummaryData
-from simian_army.core.reasons import Code, Reason
+from simian_army.core.events import payloads
+from simian_army.core.events.event import AuditEvent, Phase
+from simian_army.core.events.payloads.faults import EndData, IntentData
+from simian_army.core.events.payloads.fields import Payload
+from simian_army.core.events.payloads.results import OutcomeData
+from simian_army.core.events.payloads.runs import SummaryData
+from simian_army.core.model.reasons import Code, Reason
 from tests.sources import HOME, source_files
 
 NOON = datetime(2026, 3, 4, 12, tzinfo=UTC)
@@ -114,4 +114,4 @@ def test_only_payloads_know_stored_keys():
     found = [
         f"{file}:{line}" for file in files for line in raw_uses(ast.parse((HOME / file).read_text(encoding="utf-8")))
     ]
-    assert found == [], "declare the key in simian_army/core/payloads/, and use that field"
+    assert found == [], "declare the key in simian_army/core/events/payloads/, and use that field"

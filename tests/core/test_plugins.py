@@ -9,9 +9,9 @@ from pathlib import Path
 import pytest
 
 from simian_army.config.plugin_checks import try_to_create
-from simian_army.core import plugins
-from simian_army.core.errors import PluginError
-from simian_army.core.plugins import Plugin, installed, pick
+from simian_army.core.plugins import discovery as plugins
+from simian_army.core.plugins.discovery import Plugin, installed, pick
+from simian_army.core.util.errors import PluginError
 from simian_army.faults.kubernetes.pod_delete import PodDelete
 
 
@@ -21,7 +21,7 @@ def test_a_plug_in_that_cannot_be_used_is_listed_with_the_reason(monkeypatch: py
         ("missing", "no_such_module:Thing"),
         ("no-class", "monkeys.random_draw:_MODES"),
         ("twice", "monkeys.chaos:ChaosMonkey"),
-        ("twice", "simian_army.core.model:Target"),
+        ("twice", "simian_army.core.model.entities:Target"),
     ]
     points = [EntryPoint(*names, plugins.KINDS["monkey"]) for names in offered]
     monkeypatch.setattr(plugins, "entry_points", lambda: EntryPoints(points))

@@ -10,11 +10,11 @@ from shlex import split
 import pytest
 
 from simian_army import Target
-from simian_army.core.causes import CauseCode, FailureCause
-from simian_army.core.kubernetes.workload_facts import BUDGET_STATUS, BUDGETS, BudgetStatus, History
-from simian_army.core.model import Level
-from simian_army.core.printed_commands import aws_fields, kubectl, simian
-from simian_army.core.values import replace
+from simian_army.core.evidence.causes import CauseCode, FailureCause
+from simian_army.core.model.entities import Level
+from simian_army.core.model.kubernetes.workload_facts import BUDGET_STATUS, BUDGETS, BudgetStatus, History
+from simian_army.core.util.printed_commands import aws_fields, kubectl, simian
+from simian_army.core.util.values import replace
 from simian_army.engine.decisions.advice import CommandBuilder, never, nowhere, owned
 from simian_army.monkeys.conformity.aws_rules import ExpectedInstance, check_group_health, check_standby
 from simian_army.monkeys.conformity.disruption_budget_rules import POD_QUERY, check_budget, check_drain

@@ -2,7 +2,7 @@
 
 import pytest
 
-from simian_army.core.probe_limits import ProbeLimits
+from simian_army.core.evidence.probe_limits import ProbeLimits
 
 LAXER = [
     ({"response_time": 1}, {"response_time": 5}),

@@ -4,7 +4,7 @@ from __future__ import annotations
 
 import pytest
 
-from simian_army.core.text import is_same_server
+from simian_army.core.util.text import is_same_server
 
 
 @pytest.mark.parametrize(

@@ -4,7 +4,7 @@ from __future__ import annotations
 
 from datetime import timedelta
 
-from simian_army.core.server_clock import FRESH, ServerDate, carried_forward, is_fresh, read_clocks, server_date
+from simian_army.core.model.server_clock import FRESH, ServerDate, carried_forward, is_fresh, read_clocks, server_date
 from tests.engine.fakes import NOW, FakeClock
 
 HEADER = "Wed, 04 Mar 2026 12:00:00 GMT"

@@ -7,7 +7,7 @@ import sys
 
 INTERRUPTED_IN_A_WAIT = """
 import signal
-from simian_army.core.threads import stop_on_signals
+from simian_army.core.util.threads import stop_on_signals
 
 with stop_on_signals() as stop:
     with stop._cond:  # as at the beginning and the end of each `stop.wait`

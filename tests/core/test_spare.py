@@ -7,10 +7,10 @@ from datetime import date
 
 import pytest
 
-from simian_army.core.model import Level, Target
-from simian_army.core.printed_commands import Destination, set_destination
-from simian_army.core.spare import SPARE_ON, spare_command, spared_days
-from simian_army.core.targets import annotation_key
+from simian_army.core.model.entities import Level, Target
+from simian_army.core.model.spared_days import SPARE_ON, spare_command, spared_days
+from simian_army.core.model.targets import annotation_key
+from simian_army.core.util.printed_commands import Destination, set_destination
 from tests.safety.scenes import instance, namespace, node, pod
 
 DAY = date(2026, 12, 22)

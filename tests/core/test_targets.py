@@ -2,9 +2,9 @@
 
 import pytest
 
-from simian_army.core.errors import UsageError
-from simian_army.core.model import Target
-from simian_army.core.targets import NamedScope, is_called, resolve
+from simian_army.core.model.entities import Target
+from simian_army.core.model.targets import NamedScope, is_called, resolve
+from simian_army.core.util.errors import UsageError
 from simian_army.terminal.options import in_namespace
 
 WEB = Target("kubernetes", "pod", "uid-1", "web-1", "shop", "shop/Deployment/web", None, {})

@@ -10,10 +10,10 @@ import pytest
 from hypothesis import given
 from hypothesis import strategies as st
 
-from simian_army.core.model import Decision
-from simian_army.core.plugins import installed
-from simian_army.core.protocols import Scene
-from simian_army.core.text import OTHER_NAMES, age, decimal_text, one_line, quoted, span, suggest
+from simian_army.core.model.entities import Decision
+from simian_army.core.plugins.discovery import installed
+from simian_army.core.plugins.protocols import Scene
+from simian_army.core.util.text import OTHER_NAMES, age, decimal_text, one_line, quoted, span, suggest
 from simian_army.safety.blackout import BlackoutGuard
 from simian_army.safety.opt_in import OptInGuard
 from simian_army.safety.segment import Segment, SegmentGuard

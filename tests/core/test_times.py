@@ -5,8 +5,8 @@ from zoneinfo import ZoneInfo
 
 import pytest
 
-from simian_army.core.printed_commands import Destination, set_destination
-from simian_army.core.times import TimeForm, format_time, zone_name
+from simian_army.core.util.printed_commands import Destination, set_destination
+from simian_army.core.util.times import TimeForm, format_time, zone_name
 
 MOMENT = datetime(2027, 3, 1, 15, 33, 18, 200_000, tzinfo=UTC)
 

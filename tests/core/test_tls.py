@@ -7,11 +7,11 @@ from urllib.request import urlopen
 
 import pytest
 
-from simian_army.core.errors import PlatformError
-from simian_army.core.http_client import HttpClient, HttpError
-from simian_army.core.protocols import Notice
-from simian_army.core.threads import in_background
-from simian_army.core.tls import patch_context_factory
+from simian_army.core.plugins.protocols import Notice
+from simian_army.core.util.errors import PlatformError
+from simian_army.core.util.http_client import HttpClient, HttpError
+from simian_army.core.util.threads import in_background
+from simian_army.core.util.tls import patch_context_factory
 from simian_army.monitoring.notifications.apprise import AppriseNotifier
 from simian_army.platforms.aws.signing import RequestSigner
 from tests.platforms.aws.stub import HOME, answer, caller

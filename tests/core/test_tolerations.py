@@ -6,7 +6,7 @@ from typing import Any
 
 import pytest
 
-from simian_army.core.kubernetes.rules import FOREVER, tolerated_seconds
+from simian_army.core.model.kubernetes.rules import FOREVER, tolerated_seconds
 
 TAINT = {"key": "gpu", "value": "old", "effect": "NoExecute"}
 ANY_VALUE = {"key": "gpu", "operator": "Exists"}

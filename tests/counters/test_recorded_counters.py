@@ -4,7 +4,7 @@ from __future__ import annotations
 
 from pathlib import Path
 
-from simian_army.core.real_work import UserRequests
+from simian_army.core.evidence.real_work import UserRequests
 from simian_army.counters.request_counts import count_requests
 from simian_army.counters.samples import Period
 from simian_army.counters.scrapes import RequestSamples

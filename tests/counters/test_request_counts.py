@@ -7,8 +7,8 @@ from collections.abc import Callable, Sequence
 
 import pytest
 
-from simian_army.core.real_work import UserRequests
-from simian_army.core.values import replace
+from simian_army.core.evidence.real_work import UserRequests
+from simian_army.core.util.values import replace
 from simian_army.counters.request_counts import count_requests, find_current_outage
 from simian_army.counters.samples import Period
 from simian_army.counters.scrapes import RequestSamples

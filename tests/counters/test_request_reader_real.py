@@ -7,7 +7,7 @@ from collections.abc import Iterator
 
 import pytest
 
-from simian_army.core.real_work import UserRequests
+from simian_army.core.evidence.real_work import UserRequests
 from simian_army.counters.request_reader import RequestReader
 from simian_army.counters.request_sources import PRESETS, CountedService
 from simian_army.counters.samples import Period

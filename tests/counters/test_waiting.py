@@ -2,8 +2,8 @@
 
 import pytest
 
-from simian_army.core.real_work import UserRequests
-from simian_army.core.values import replace
+from simian_army.core.evidence.real_work import UserRequests
+from simian_army.core.util.values import replace
 from simian_army.counters.waiting import ReadSchedule, ScrapePending
 
 UNREAD = UserRequests("shop/Deployment/api", "api", "proxy", gap="prometheus down")

@@ -15,9 +15,9 @@ from typing import Any
 
 from simian_army.app.build import App, build_app
 from simian_army.app.context import open_context, read_config
-from simian_army.core.events import ENDS, Phase
-from simian_army.core.plugins import installed
-from simian_army.core.resilience.names import TEST_POD
+from simian_army.core.events.event import ENDS, Phase
+from simian_army.core.model.resilience.names import TEST_POD
+from simian_army.core.plugins.discovery import installed
 from simian_army.features.resilience.harness.messages import Step
 from simian_army.features.resilience.replica import Setup, Stopped
 from simian_army.features.resilience.runner import Runner

@@ -15,7 +15,7 @@ from simian_army.app.build import App, build_app
 from simian_army.app.context import open_context, read_config
 from simian_army.app.watchdog_process import run_watchdog
 from simian_army.core.fault_options import FaultOptions
-from simian_army.core.resilience.names import TEST_POD
+from simian_army.core.model.resilience.names import TEST_POD
 from tests.crash.points import Case
 from tests.crash.sites import Site
 

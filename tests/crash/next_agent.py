@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 from simian_army.app.build import App
-from simian_army.core.events import Phase
+from simian_army.core.events.event import Phase
 from tests.crash.points import Point
 from tools.cluster.waiting import until
 

@@ -7,8 +7,8 @@ from collections.abc import Mapping
 from dataclasses import dataclass, field, replace
 from typing import Any
 
-from simian_army.core.plugins import installed
-from simian_army.core.resilience.names import TEST_POD
+from simian_army.core.model.resilience.names import TEST_POD
+from simian_army.core.plugins.discovery import installed
 
 
 @dataclass(frozen=True)

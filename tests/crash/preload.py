@@ -7,7 +7,7 @@ from importlib import import_module
 
 from botocore.session import Session
 
-from simian_army.core.plugins import installed
+from simian_army.core.plugins.discovery import installed
 from tests.cheap import take_shortcuts
 
 MODULES = ("tests.crash.dying_agent", "simian_army.platforms.kubernetes.platform", "simian_army.platforms.aws.platform")

@@ -10,7 +10,7 @@ from dataclasses import dataclass
 from pathlib import Path
 from typing import Any
 
-from simian_army.core.plugins import installed
+from simian_army.core.plugins.discovery import installed
 from simian_army.embedded.aws import REGION
 from simian_army.embedded.kube.store import Key
 from simian_army.testing import CloudWorld, KubernetesWorld, LinkWorld, World

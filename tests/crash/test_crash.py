@@ -11,9 +11,9 @@ from pathlib import Path
 import pytest
 
 from simian_army.app.build import App
-from simian_army.core.events import ENDS, Phase
+from simian_army.core.events.event import ENDS, Phase
 from simian_army.core.fault_options import FaultOptions
-from simian_army.core.resilience.names import TEST_POD
+from simian_army.core.model.resilience.names import TEST_POD
 from simian_army.engine import hold
 from tests.crash.dying_agent import KEPT, PROCESSES, run_agent
 from tests.crash.fleet import FIRE_TIME, MONKEY, Fleet, records

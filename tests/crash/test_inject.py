@@ -17,8 +17,8 @@ from simian_army.agent.fault_request import FaultRequest
 from simian_army.agent.temporary_monkeys import monkey_for_injection
 from simian_army.cli import main
 from simian_army.cli.runs import local_progress, local_run
-from simian_army.core.events import ENDS, Phase
-from simian_army.core.plugins import installed
+from simian_army.core.events.event import ENDS, Phase
+from simian_army.core.plugins.discovery import installed
 from tests.cheap import take_shortcuts
 from tests.crash.dying_agent import KEPT, PROCESSES, Killer
 from tests.crash.fleet import MONKEY, Fleet, records

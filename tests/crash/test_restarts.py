@@ -9,7 +9,7 @@ import pytest
 
 from simian_army.app.build import build_app
 from simian_army.app.context import open_context, read_config
-from simian_army.core.events import Phase
+from simian_army.core.events.event import Phase
 from simian_army.extensions.restarts import health, workload
 from simian_army.faults.kubernetes.latency import service_latency
 from simian_army.faults.kubernetes.pod_evict import PodEvict

@@ -12,7 +12,7 @@ from pathlib import Path
 
 import pytest
 
-from simian_army.core.events import Phase
+from simian_army.core.events.event import Phase
 from tests.docs.guides import blocks
 from tests.real.cluster import debian
 from tests.stories.shop import DONE, EVICT_PODS, KEY, Shop, events, open_shop, running_agent

@@ -24,10 +24,10 @@ from simian_army.cli.commands import COMMANDS
 from simian_army.cli.plugins import first_paragraph
 from simian_army.config.gameday import KnownNames, StepSection, load_gameday
 from simian_army.config.model import fields_of
-from simian_army.core.by_hand import DEFAULT_HOLD
 from simian_army.core.fault_options import FaultOptions
-from simian_army.core.manual_pages import manual_page
-from simian_army.core.plugins import KINDS, installed
+from simian_army.core.plugins.by_hand import DEFAULT_HOLD
+from simian_army.core.plugins.discovery import KINDS, installed
+from simian_army.core.util.manual_pages import manual_page
 from simian_army.engine.decisions.guard_options import FLAGS, GuardOptions
 from simian_army.features.resilience import failures
 from simian_army.features.resilience.harness import messages, proxy

@@ -12,7 +12,7 @@ import pytest
 from simian_army.app.blackouts import blackout_guard
 from simian_army.config.blackouts import REFRESH, STALE
 from simian_army.config.load import LoadedConfig, load
-from simian_army.core.clock import SystemClock
+from simian_army.core.util.clock import SystemClock
 from simian_army.safety.blackout import CALENDAR
 from tests.safety.scenes import pod, scene
 from tests.scheduler.calendars.calendar_files import FREEZE, ics

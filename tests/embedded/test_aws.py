@@ -15,7 +15,7 @@ import pytest
 from botocore.config import Config
 from botocore.exceptions import ClientError
 
-from simian_army.core.errors import SimianError, UsageError
+from simian_army.core.util.errors import SimianError, UsageError
 from simian_army.embedded.aws import ACCOUNT, REGION, CloudServer
 from simian_army.embedded.aws_additions.base import Addition, AwsError, AwsRequest
 from simian_army.embedded.demo_cloud import demo_cloud

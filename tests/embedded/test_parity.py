@@ -8,7 +8,7 @@ from pathlib import Path
 
 import pytest
 
-from simian_army.core.model import Selector
+from simian_army.core.model.entities import Selector
 from simian_army.embedded.kube.server import KubeServer
 from simian_army.platforms.kubernetes.settings import ClusterSettings
 from tests.embedded import probes_apply, probes_objects, probes_requests

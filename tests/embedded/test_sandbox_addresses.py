@@ -9,9 +9,9 @@ from simian_army.actions.sandbox import open_sandbox
 from simian_army.app.cluster import kubernetes_of
 from simian_army.app.context import open_context, read_config
 from simian_army.app.fleet import build_fleet
-from simian_army.core.http_client import HttpClient
-from simian_army.core.model import Selector
-from simian_army.core.reasons import Reason
+from simian_army.core.model.entities import Selector
+from simian_army.core.model.reasons import Reason
+from simian_army.core.util.http_client import HttpClient
 
 SERVICE = {
     "apiVersion": "v1",

@@ -7,13 +7,13 @@ from dataclasses import dataclass, field
 from datetime import timedelta
 from typing import cast
 
-from simian_army.core.attempts import Attempt
-from simian_army.core.backends import HaltSwitch, Ledger
-from simian_army.core.errors import LedgerError, Refused
-from simian_army.core.events import AuditEvent, EventFactory, HeldFault, Phase, Run
-from simian_army.core.model import Fault, Halt, Health, Mark, Target
-from simian_army.core.protocols import FaultKind
-from simian_army.core.reasons import NO_REASON, Reason
+from simian_army.core.events.attempts import Attempt
+from simian_army.core.events.backends import HaltSwitch, Ledger
+from simian_army.core.events.event import AuditEvent, EventFactory, HeldFault, Phase, Run
+from simian_army.core.model.entities import Fault, Halt, Health, Mark, Target
+from simian_army.core.model.reasons import NO_REASON, Reason
+from simian_army.core.plugins.protocols import FaultKind
+from simian_army.core.util.errors import LedgerError, Refused
 from simian_army.engine.hold import FaultHolder
 from simian_army.engine.tracker import EvidenceSources
 from simian_army.safety.halts.reader import HaltReader

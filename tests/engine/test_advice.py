@@ -8,11 +8,11 @@ from zoneinfo import ZoneInfo
 
 import pytest
 
-from simian_army.core.amounts import Amount
 from simian_army.core.fault_options import TARGET
-from simian_army.core.model import Decision, Fix, Floor, Health
-from simian_army.core.protocols import Scene
-from simian_army.core.values import replace
+from simian_army.core.model.entities import Decision, Fix, Floor, Health
+from simian_army.core.plugins.protocols import Scene
+from simian_army.core.util.amounts import Amount
+from simian_army.core.util.values import replace
 from simian_army.engine.decisions.advice import CommandBuilder, changes
 from simian_army.engine.decisions.guards import ThirdPartyGuard
 from simian_army.forecast.selection_checks import CORRECT_LABELS

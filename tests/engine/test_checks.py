@@ -5,9 +5,9 @@ from types import SimpleNamespace
 
 import pytest
 
-from simian_army.core.errors import PlatformError
 from simian_army.core.fault_options import BLAST_RADIUS
-from simian_army.core.model import Decision, Fault, Health
+from simian_army.core.model.entities import Decision, Fault, Health
+from simian_army.core.util.errors import PlatformError
 from simian_army.engine.check import allows_fault, health_of_groups
 from simian_army.engine.decisions.guards import ThirdPartyGuard
 from simian_army.engine.screen import screen_targets

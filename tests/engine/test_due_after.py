@@ -10,10 +10,10 @@ from typing import cast
 
 import pytest
 
-from simian_army.core.attempts import Attempt
-from simian_army.core.backends import Ledger
-from simian_army.core.events import AuditEvent, EventFactory, Phase
-from simian_army.core.model import Fault, Finding
+from simian_army.core.events.attempts import Attempt
+from simian_army.core.events.backends import Ledger
+from simian_army.core.events.event import AuditEvent, EventFactory, Phase
+from simian_army.core.model.entities import Fault, Finding
 from simian_army.engine.due_after import FIRST, OPTED_IN, OPTED_OUT, Due, DueAfter, OptInHistory
 from simian_army.ledger.ledger import SqlLedger
 from tests.engine.fakes import FakeClock

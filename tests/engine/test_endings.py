@@ -6,9 +6,9 @@ from dataclasses import dataclass
 
 import pytest
 
-from simian_army.core.model import ABORTED, BROKEN, COMPLETED, Evidence, Fault, Mark
-from simian_army.core.reasons import NO_REASON, Code, Reason
-from simian_army.core.values import replace
+from simian_army.core.model.entities import ABORTED, BROKEN, COMPLETED, Evidence, Fault, Mark
+from simian_army.core.model.reasons import NO_REASON, Code, Reason
+from simian_army.core.util.values import replace
 from simian_army.engine.hold import CONSENT_EVERY
 from simian_army.engine.observe import observe_effect
 from simian_army.engine.open_fault import OpenFault

@@ -9,10 +9,10 @@ from contextlib import ExitStack
 
 import pytest
 
-from simian_army.core.errors import LedgerError, PlatformError
-from simian_army.core.model import Evidence
-from simian_army.core.plugins import installed
-from simian_army.core.reasons import NO_REASON, Code, Reason
+from simian_army.core.model.entities import Evidence
+from simian_army.core.model.reasons import NO_REASON, Code, Reason
+from simian_army.core.plugins.discovery import installed
+from simian_army.core.util.errors import LedgerError, PlatformError
 from simian_army.engine import extension, hold
 from simian_army.engine.engine import Engine
 from simian_army.engine.extension import Extension, unless_stopping

@@ -9,13 +9,13 @@ from typing import Any, cast
 
 import pytest
 
-from simian_army.core.errors import PlatformError
-from simian_army.core.events import AuditEvent, EventFactory, HeldFault, Phase, Run
-from simian_army.core.fault_events import fault_json
-from simian_army.core.model import Fault, Health, Target
-from simian_army.core.reasons import Code, Reason
-from simian_army.core.threads import Executor
-from simian_army.core.values import replace
+from simian_army.core.events.event import AuditEvent, EventFactory, HeldFault, Phase, Run
+from simian_army.core.events.fault_events import fault_json
+from simian_army.core.model.entities import Fault, Health, Target
+from simian_army.core.model.reasons import Code, Reason
+from simian_army.core.util.errors import PlatformError
+from simian_army.core.util.threads import Executor
+from simian_army.core.util.values import replace
 from simian_army.engine.evidence.group_recovery import CHECK_EVERY, MAX_GROUPS, MAX_REVERT_WAIT
 from simian_army.engine.hold import LAST_CHECK, TICK, FaultHolder
 from simian_army.engine.tracker import EvidenceSources

@@ -9,9 +9,9 @@ from typing import Any, cast
 
 import pytest
 
-from simian_army.core.backends import Ledger
-from simian_army.core.events import AuditEvent, Phase
-from simian_army.core.kubernetes.workload_facts import PastFault
+from simian_army.core.events.backends import Ledger
+from simian_army.core.events.event import AuditEvent, Phase
+from simian_army.core.model.kubernetes.workload_facts import PastFault
 from simian_army.engine.conformity.history import read_faults
 from simian_army.results.measurements import Conclusion, to_data
 from simian_army.results.outcomes import outcome_data

@@ -9,11 +9,11 @@ from types import SimpleNamespace
 
 import pytest
 
-from simian_army.core.errors import LedgerError, PlatformError, Refused
-from simian_army.core.events import HeldFault
-from simian_army.core.model import Evidence, Fault
-from simian_army.core.reasons import NO_REASON, Code, Reason
-from simian_army.core.values import replace
+from simian_army.core.events.event import HeldFault
+from simian_army.core.model.entities import Evidence, Fault
+from simian_army.core.model.reasons import NO_REASON, Code, Reason
+from simian_army.core.util.errors import LedgerError, PlatformError, Refused
+from simian_army.core.util.values import replace
 from simian_army.engine.hold import FaultHolder
 from simian_army.engine.observe import EFFECT_TIMEOUT, LONGEST_SHUTDOWN, observe_effect
 from simian_army.engine.open_fault import MAX_UNCHECKED, OpenFault

@@ -2,14 +2,14 @@
 
 import pytest
 
-from simian_army.core.callers import Caller, with_callers
-from simian_army.core.errors import Refused
-from simian_army.core.events import Phase, Run
-from simian_army.core.fault_events import intent_data
-from simian_army.core.measure_options import MeasureOptions
-from simian_army.core.model import Fault
-from simian_army.core.pass_criteria import PassCriteria
-from simian_army.core.targets import ObjectReference
+from simian_army.core.events.event import Phase, Run
+from simian_army.core.events.fault_events import intent_data
+from simian_army.core.evidence.pass_criteria import PassCriteria
+from simian_army.core.model.callers import Caller, with_callers
+from simian_army.core.model.entities import Fault
+from simian_army.core.model.measure_options import MeasureOptions
+from simian_army.core.model.targets import ObjectReference
+from simian_army.core.util.errors import Refused
 from simian_army.engine.measured_callers import expect_no_conflict
 from tests.engine.fakes import NOW, FakeClock, FakeLedger, Lever, context_of
 from tests.safety.scenes import pod

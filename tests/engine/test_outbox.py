@@ -10,9 +10,9 @@ from typing import cast
 from hypothesis import given
 from hypothesis import strategies as st
 
-from simian_army.core.backends import Ledger
-from simian_army.core.errors import AlreadyThere, LedgerError
-from simian_army.core.events import AuditEvent, Phase
+from simian_army.core.events.backends import Ledger
+from simian_army.core.events.event import AuditEvent, Phase
+from simian_army.core.util.errors import AlreadyThere, LedgerError
 from simian_army.engine.outbox import Outbox
 from tests.engine.fakes import NOW
 

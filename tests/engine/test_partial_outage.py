@@ -9,9 +9,9 @@ from typing import Any, cast
 
 import pytest
 
-from simian_army.core.errors import Forbidden, PlatformError
-from simian_army.core.model import Selector, Target
-from simian_army.core.protocols import ConfiguredMonkey
+from simian_army.core.model.entities import Selector, Target
+from simian_army.core.plugins.protocols import ConfiguredMonkey
+from simian_army.core.util.errors import Forbidden, PlatformError
 
 
 class Namespaces:

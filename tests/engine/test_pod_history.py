@@ -9,11 +9,11 @@ from types import SimpleNamespace
 
 import pytest
 
-from simian_army.core.events import HeldFault, Run
+from simian_army.core.events.event import HeldFault, Run
 from simian_army.core.fault_options import BLAST_RADIUS, NOBODY
-from simian_army.core.kubernetes.pods import Callers, Excuse, PodChange
-from simian_army.core.model import Fault, Target
-from simian_army.core.values import replace
+from simian_army.core.model.entities import Fault, Target
+from simian_army.core.model.kubernetes.pods import Callers, Excuse, PodChange
+from simian_army.core.util.values import replace
 from simian_army.engine.evidence.pod_exits import Injection
 from simian_army.engine.evidence.pod_history import WorkloadHistory
 from simian_army.engine.evidence.pod_rules import Circumstances, Stop, judge_pods

@@ -5,17 +5,17 @@ from math import inf
 
 import pytest
 
-from simian_army.core.errors import PlatformError
-from simian_army.core.events import Phase, Run
-from simian_army.core.fault_events import intent_data
-from simian_army.core.fault_evidence import FaultEvidence, WorkloadEvidence
-from simian_army.core.kubernetes.pods import PodReport
-from simian_army.core.model import Fault
-from simian_army.core.payloads.faults import IntentData
-from simian_army.core.payloads.results import OutcomeData
-from simian_army.core.real_work import UserRequests
-from simian_army.core.reasons import NO_REASON, Code, Reason
-from simian_army.core.values import replace
+from simian_army.core.events.event import Phase, Run
+from simian_army.core.events.fault_events import intent_data
+from simian_army.core.events.payloads.faults import IntentData
+from simian_army.core.events.payloads.results import OutcomeData
+from simian_army.core.evidence.fault_evidence import FaultEvidence, WorkloadEvidence
+from simian_army.core.evidence.real_work import UserRequests
+from simian_army.core.model.entities import Fault
+from simian_army.core.model.kubernetes.pods import PodReport
+from simian_army.core.model.reasons import NO_REASON, Code, Reason
+from simian_army.core.util.errors import PlatformError
+from simian_army.core.util.values import replace
 from simian_army.counters.waiting import ScrapePending
 from simian_army.engine.evidence import real_work
 from simian_army.engine.evidence.findings import EndedFault

@@ -5,10 +5,10 @@ from types import SimpleNamespace
 
 import pytest
 
-from simian_army.core.errors import PlatformError
 from simian_army.core.fault_options import FaultKinds
-from simian_army.core.model import ClockReading, Identity
-from simian_army.core.values import replace
+from simian_army.core.model.entities import ClockReading, Identity
+from simian_army.core.util.errors import PlatformError
+from simian_army.core.util.values import replace
 from simian_army.engine.decisions.guards import Guards, denials
 from simian_army.engine.model import CheckedFault
 from simian_army.engine.record import record_intent

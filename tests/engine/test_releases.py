@@ -6,9 +6,9 @@ from types import SimpleNamespace
 
 import pytest
 
-from simian_army.core.kubernetes.pods import PodState
-from simian_army.core.model import Target
-from simian_army.core.values import replace
+from simian_army.core.model.entities import Target
+from simian_army.core.model.kubernetes.pods import PodState
+from simian_army.core.util.values import replace
 from simian_army.engine.evidence.other_changes import IN_FLIGHT, find_release
 from simian_army.engine.evidence.pod_exits import Injection
 from simian_army.engine.evidence.pod_history import WorkloadHistory

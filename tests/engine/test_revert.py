@@ -11,11 +11,11 @@ import pytest
 from hypothesis import given
 from hypothesis import strategies as st
 
-from simian_army.core.events import HeldFault, Phase
-from simian_army.core.model import Evidence, Fault, Mark
-from simian_army.core.protocols import FaultKind
-from simian_army.core.reasons import Code, Reason
-from simian_army.core.values import replace
+from simian_army.core.events.event import HeldFault, Phase
+from simian_army.core.model.entities import Evidence, Fault, Mark
+from simian_army.core.model.reasons import Code, Reason
+from simian_army.core.plugins.protocols import FaultKind
+from simian_army.core.util.values import replace
 from simian_army.engine.hold import FaultHolder
 from simian_army.engine.open_fault import OpenFault
 from simian_army.engine.revert import BACKOFF, UNDER_WAY_EVERY, update_of

@@ -10,10 +10,10 @@ from zoneinfo import ZoneInfo
 
 import pytest
 
-from simian_army.core.events import Run
-from simian_army.core.model import Fault, Pace, Target
-from simian_army.core.protocols import ConfiguredMonkey
-from simian_army.core.values import replace
+from simian_army.core.events.event import Run
+from simian_army.core.model.entities import Fault, Pace, Target
+from simian_army.core.plugins.protocols import ConfiguredMonkey
+from simian_army.core.util.values import replace
 from simian_army.engine.due_after import Due
 from simian_army.engine.model import Candidates, CheckedFault
 from simian_army.engine.select import (

@@ -5,8 +5,8 @@ from types import SimpleNamespace
 
 import pytest
 
-from simian_army.core.events import Run
-from simian_army.core.model import Fault, Target
+from simian_army.core.events.event import Run
+from simian_army.core.model.entities import Fault, Target
 from simian_army.engine.evidence.shared_failures import SharedFailures, Suspect
 from simian_army.engine.evidence.tracked_fault import TrackedFault
 from tests.stories.shop import NOON

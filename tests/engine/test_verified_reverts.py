@@ -2,11 +2,11 @@
 
 import pytest
 
-from simian_army.core.errors import Forbidden, PlatformError
-from simian_army.core.events import Phase
+from simian_army.core.events.event import Phase
 from simian_army.core.fault_options import FaultKinds
-from simian_army.core.model import Evidence
-from simian_army.core.reasons import Code, read_reason
+from simian_army.core.model.entities import Evidence
+from simian_army.core.model.reasons import Code, read_reason
+from simian_army.core.util.errors import Forbidden, PlatformError
 from simian_army.engine.revert import STUCK_AFTER, verify_revert
 from simian_army.recovery.watchdog.files import FileRecordStore
 from simian_army.recovery.watchdog.record import Record, SignedRecords, to_text

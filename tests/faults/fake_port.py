@@ -9,11 +9,11 @@ from dataclasses import replace
 from datetime import UTC, datetime, timedelta
 from typing import Any
 
-from simian_army.core.errors import Conflict, SimianError
-from simian_army.core.kubernetes.label_selectors import compile_query
-from simian_army.core.model import Fault, Json, Mark, Selector, Target
-from simian_army.core.plugins import installed
-from simian_army.core.ports.kubernetes import ExtensionService, ProxyPodSettings
+from simian_army.core.model.entities import Fault, Json, Mark, Selector, Target
+from simian_army.core.model.kubernetes.label_selectors import compile_query
+from simian_army.core.plugins.discovery import installed
+from simian_army.core.plugins.ports.kubernetes import ExtensionService, ProxyPodSettings
+from simian_army.core.util.errors import Conflict, SimianError
 from simian_army.embedded.kube.patches import json_patch
 from simian_army.platforms.kubernetes.facts import facts_of
 from simian_army.testing import FakeClock, OnePort

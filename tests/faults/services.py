@@ -4,7 +4,7 @@ from __future__ import annotations
 
 from typing import Any
 
-from simian_army.core.model import Json
+from simian_army.core.model.entities import Json
 from tests.faults.fake_port import FakePort
 
 

@@ -7,8 +7,8 @@ from collections.abc import Mapping, Sequence
 from functools import partial
 from typing import Any, ClassVar, Self
 
-from simian_army.core.model import Json, Target
-from simian_army.core.plugins import installed
+from simian_army.core.model.entities import Json, Target
+from simian_army.core.plugins.discovery import installed
 from simian_army.embedded.kube.objects import put
 from simian_army.embedded.kube.store import Key
 from simian_army.testing import CloudWorld, FaultCase, KubernetesWorld, LinkWorld, Suite, conformance

@@ -11,8 +11,8 @@ from typing import Any
 
 import pytest
 
-from simian_army.core.errors import Forbidden, PlatformError, Refused, SimianError, Throttled, Unknown
-from simian_army.core.model import Fault, Json, Mark, Selector, Target
+from simian_army.core.model.entities import Fault, Json, Mark, Selector, Target
+from simian_army.core.util.errors import Forbidden, PlatformError, Refused, SimianError, Throttled, Unknown
 from simian_army.faults.aws.asg_suspend import AsgSuspend
 from simian_army.faults.aws.instance_stop import InstanceStop
 from simian_army.faults.aws.instance_terminate import InstanceTerminate

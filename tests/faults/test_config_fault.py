@@ -7,8 +7,8 @@ from typing import Any
 
 import pytest
 
-from simian_army.core.errors import Refused
-from simian_army.core.model import Json, Selector
+from simian_army.core.model.entities import Json, Selector
+from simian_army.core.util.errors import Refused
 from tests.faults.fake_port import FakePort
 
 

@@ -8,8 +8,8 @@ import sys
 
 import pytest
 
-from simian_army.core.clock import SystemClock
-from simian_army.core.kubernetes.crash_program import ExitCode
+from simian_army.core.model.kubernetes.crash_program import ExitCode
+from simian_army.core.util.clock import SystemClock
 from simian_army.sidecar import crash as program
 from tools.cluster.waiting import BUSY
 

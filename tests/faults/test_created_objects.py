@@ -8,10 +8,10 @@ from unittest.mock import Mock
 
 import pytest
 
-from simian_army.core.errors import Conflict, Forbidden, Refused, Unknown
 from simian_army.core.fault_options import FaultOptions
-from simian_army.core.marks import created_object_name
-from simian_army.core.model import Json, Selector
+from simian_army.core.model.entities import Json, Selector
+from simian_army.core.model.marks import created_object_name
+from simian_army.core.util.errors import Conflict, Forbidden, Refused, Unknown
 from simian_army.faults.kubernetes.hogs import CpuHog
 from simian_army.faults.kubernetes.network_partition.isolation import observe_enforcement
 from simian_army.faults.kubernetes.network_partition.network_partition import LABEL, NetworkPartition

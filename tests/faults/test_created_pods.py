@@ -6,7 +6,7 @@ from collections.abc import Callable
 
 import pytest
 
-from simian_army.core.errors import Forbidden, PlatformError, Refused
+from simian_army.core.util.errors import Forbidden, PlatformError, Refused
 from simian_army.faults.kubernetes.common.pods import USER, pod_user
 from tests.faults.fake_port import FakePort
 from tests.faults.services import service

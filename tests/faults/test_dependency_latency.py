@@ -8,9 +8,9 @@ from datetime import timedelta
 
 import pytest
 
-from simian_army.core.errors import Refused
-from simian_army.core.model import Json
-from simian_army.core.values import replace
+from simian_army.core.model.entities import Json
+from simian_army.core.util.errors import Refused
+from simian_army.core.util.values import replace
 from simian_army.faults.kubernetes.latency.dependency_latency import DependencyLatency
 from simian_army.faults.kubernetes.latency.probes import find_greeting
 from simian_army.faults.kubernetes.latency.proxy_manifests import spec_of

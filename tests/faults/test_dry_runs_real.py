@@ -8,9 +8,9 @@ from typing import Any
 
 import pytest
 
-from simian_army.core.errors import Refused
-from simian_army.core.model import Fault, Json, Selector
-from simian_army.core.ports.kubernetes import ProxyPodSettings
+from simian_army.core.model.entities import Fault, Json, Selector
+from simian_army.core.plugins.ports.kubernetes import ProxyPodSettings
+from simian_army.core.util.errors import Refused
 from simian_army.faults.kubernetes.config_fault import ConfigFault
 from simian_army.faults.kubernetes.hogs import CpuHog
 from simian_army.faults.kubernetes.latency.dependency_latency import DependencyLatency

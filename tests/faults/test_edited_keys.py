@@ -6,7 +6,7 @@ import pytest
 from hypothesis import given
 from hypothesis import strategies as st
 
-from simian_army.core import marks
+from simian_army.core.model import marks
 from simian_army.faults.kubernetes.common.field_change import FieldChange
 from simian_army.faults.kubernetes.common.text_merge import UNKNOWN_HOST, revert_lines
 from tests.faults.fake_port import FakePort

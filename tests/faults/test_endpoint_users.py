@@ -8,9 +8,9 @@ from typing import Any
 
 import pytest
 
-from simian_army.core.errors import Forbidden, PlatformError, Refused
-from simian_army.core.model import Fault, Json
-from simian_army.core.printed_commands import simian
+from simian_army.core.model.entities import Fault, Json
+from simian_army.core.util.errors import Forbidden, PlatformError, Refused
+from simian_army.core.util.printed_commands import simian
 from simian_army.faults.kubernetes.latency.endpoint_users import find_endpoint_users, monitor_warnings
 from simian_army.faults.kubernetes.latency.service_refusals import expect_suitable
 from tests.faults.fake_port import FakePort

@@ -12,9 +12,9 @@ import pytest
 from hypothesis import given, settings
 from hypothesis import strategies as st
 
-from simian_army.core import marks
-from simian_army.core.errors import Conflict, Refused, Unknown
-from simian_army.core.model import Json, Target
+from simian_army.core.model import marks
+from simian_army.core.model.entities import Json, Target
+from simian_army.core.util.errors import Conflict, Refused, Unknown
 from simian_army.faults.kubernetes.common.field_change import is_same
 from tests.faults.fake_port import FakePort
 from tests.faults.routes import http_route, service, virtual_service

@@ -10,9 +10,9 @@ from typing import Any
 
 import pytest
 
-from simian_army.core import marks
-from simian_army.core.errors import Conflict
-from simian_army.core.model import Fault, Json, Mark, Selector, Target
+from simian_army.core.model import marks
+from simian_army.core.model.entities import Fault, Json, Mark, Selector, Target
+from simian_army.core.util.errors import Conflict
 from simian_army.faults.kubernetes.common.field_owners import owners_of, restore_all_owners
 from simian_army.faults.kubernetes.config_fault import ConfigFault
 from simian_army.faults.kubernetes.pod_failure import MISSING_IMAGE, PodFailure

@@ -7,8 +7,8 @@ from typing import Any
 
 import pytest
 
-from simian_army.core.model import Json, Level
-from simian_army.core.values import replace
+from simian_army.core.model.entities import Json, Level
+from simian_army.core.util.values import replace
 from simian_army.faults.kubernetes.common.gitops import find_deployer
 from tests.faults.fake_port import FakePort
 

@@ -2,9 +2,9 @@
 
 import pytest
 
-from simian_army.core.callers import Caller, with_callers
-from simian_army.core.model import Fault
-from simian_army.core.targets import ObjectReference
+from simian_army.core.model.callers import Caller, with_callers
+from simian_army.core.model.entities import Fault
+from simian_army.core.model.targets import ObjectReference
 from simian_army.faults.kubernetes.latency.network_policies import read_policies
 from simian_army.faults.kubernetes.latency.policy_rules import Port
 from tests.faults.services import policy, service

@@ -7,11 +7,11 @@ from typing import Any
 
 import pytest
 
-from simian_army.core import marks
-from simian_army.core.errors import Conflict, Refused
 from simian_army.core.fault_options import FaultOptions
-from simian_army.core.model import Fault, Json, Level, Selector, Target
-from simian_army.core.reasons import Code
+from simian_army.core.model import marks
+from simian_army.core.model.entities import Fault, Json, Level, Selector, Target
+from simian_army.core.model.reasons import Code
+from simian_army.core.util.errors import Conflict, Refused
 from simian_army.faults.kubernetes.common.evictions import evictable_pods
 from simian_army.faults.kubernetes.node_taint import TAINT_KEY, NodeTaint
 from tests.faults.fake_port import FakePort, pod

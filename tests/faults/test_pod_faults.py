@@ -8,11 +8,11 @@ from typing import Any
 
 import pytest
 
-from simian_army.core.errors import Conflict, Refused, Unknown
 from simian_army.core.fault_options import FaultOptions
-from simian_army.core.kubernetes.containers import DEFAULT_CONTAINER
-from simian_army.core.model import Json, Target
-from simian_army.core.ports.kubernetes import CommandResult
+from simian_army.core.model.entities import Json, Target
+from simian_army.core.model.kubernetes.containers import DEFAULT_CONTAINER
+from simian_army.core.plugins.ports.kubernetes import CommandResult
+from simian_army.core.util.errors import Conflict, Refused, Unknown
 from simian_army.faults.kubernetes.pod_failure import MISSING_IMAGE
 from simian_army.faults.kubernetes.run_command import RunCommand
 from simian_army.platforms.kubernetes.pod_states import containers_of

@@ -10,8 +10,8 @@ from typing import Any
 
 import pytest
 
-from simian_army.core.errors import Gone, Refused
-from simian_army.core.model import Fault, Json, Mark, Target
+from simian_army.core.model.entities import Fault, Json, Mark, Target
+from simian_army.core.util.errors import Gone, Refused
 from simian_army.faults.toxiproxy.proxy_latency import ProxyLatency
 
 PROXY = Target("toxiproxy", "proxy", "http://127.0.0.1:1/proxies/p", "p", "127.0.0.1:1", "", None, {})

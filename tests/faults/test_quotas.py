@@ -4,8 +4,8 @@ from __future__ import annotations
 
 import pytest
 
-from simian_army.core.errors import Refused
-from simian_army.core.model import Json
+from simian_army.core.model.entities import Json
+from simian_army.core.util.errors import Refused
 from simian_army.faults.kubernetes.latency.proxy_pods import expect_room
 from tests.faults.fake_port import FakePort
 

@@ -7,8 +7,8 @@ from typing import Any
 
 import pytest
 
-from simian_army.core.errors import Refused
-from simian_army.core.model import Json
+from simian_army.core.model.entities import Json
+from simian_army.core.util.errors import Refused
 from simian_army.faults.kubernetes.secret_fault.secret_backup import RUN_LABEL
 from tests.faults.fake_port import FakePort
 from tests.faults.fake_port import pod as pod_of

@@ -8,8 +8,8 @@ from typing import Any
 
 import pytest
 
-from simian_army.core.errors import Forbidden, SimianError
-from simian_army.core.model import Fault, Json, Mark, Target
+from simian_army.core.model.entities import Fault, Json, Mark, Target
+from simian_army.core.util.errors import Forbidden, SimianError
 from simian_army.faults.aws.instance_stop import InstanceStop
 from simian_army.faults.kubernetes.node_cordon import NodeCordon
 from simian_army.faults.toxiproxy.proxy_latency import ProxyLatency

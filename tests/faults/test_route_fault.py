@@ -6,7 +6,7 @@ from typing import Any
 
 import pytest
 
-from simian_army.core.model import Fault, Json
+from simian_army.core.model.entities import Fault, Json
 from simian_army.faults.kubernetes.route_fault.route_fault import RouteFault
 from tests.faults.fake_port import FakePort
 from tests.faults.routes import ROUTED, http_route, mesh, traffic_policy, virtual_service

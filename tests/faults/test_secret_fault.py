@@ -9,9 +9,9 @@ from typing import Any
 
 import pytest
 
-from simian_army.core.errors import Conflict, Forbidden, PlatformError, Unknown
-from simian_army.core.model import Target
-from simian_army.core.targets import annotation_key
+from simian_army.core.model.entities import Target
+from simian_army.core.model.targets import annotation_key
+from simian_army.core.util.errors import Conflict, Forbidden, PlatformError, Unknown
 from simian_army.faults.kubernetes.secret_fault import secret_backup
 from tests.faults.fake_port import FakePort
 

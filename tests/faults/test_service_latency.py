@@ -10,12 +10,12 @@ from typing import Any
 import msgspec
 import pytest
 
-from simian_army.core.errors import Refused
-from simian_army.core.model import Fault, Json, Mark, Selector, Target
-from simian_army.core.ports.toxiproxy import toxics_from_params
-from simian_army.core.reasons import Code
-from simian_army.core.targets import is_harmed
-from simian_army.core.values import replace
+from simian_army.core.model.entities import Fault, Json, Mark, Selector, Target
+from simian_army.core.model.reasons import Code
+from simian_army.core.model.targets import is_harmed
+from simian_army.core.plugins.ports.toxiproxy import toxics_from_params
+from simian_army.core.util.errors import Refused
+from simian_army.core.util.values import replace
 from simian_army.faults.kubernetes.common.service_ports import named_ports, proxied_ports
 from simian_army.faults.kubernetes.latency.probes import find_request
 from simian_army.faults.kubernetes.latency.proxy_manifests import spec_of

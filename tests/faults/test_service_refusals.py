@@ -6,9 +6,9 @@ from collections.abc import Sequence
 
 import pytest
 
-from simian_army.core import marks
-from simian_army.core.errors import Refused
-from simian_army.core.model import Fault, Json
+from simian_army.core.model import marks
+from simian_army.core.model.entities import Fault, Json
+from simian_army.core.util.errors import Refused
 from simian_army.faults.kubernetes.latency.service_latency import ServiceLatency
 from simian_army.faults.kubernetes.latency.service_refusals import expect_suitable
 from tests.faults.fake_port import FakePort

@@ -6,15 +6,15 @@ from typing import Any, cast
 
 import pytest
 
-from simian_army.core.errors import Refused
-from simian_army.core.model import Fault, Json, Target
-from simian_army.core.ports.toxiproxy import (
+from simian_army.core.model.entities import Fault, Json, Target
+from simian_army.core.plugins.ports.toxiproxy import (
     PARAMS,
     amounts_from_params,
     check_toxics,
     toxic_warnings,
     toxics_from_params,
 )
+from simian_army.core.util.errors import Refused
 from simian_army.faults.toxiproxy.proxy_latency import ProxyLatency
 
 PROXY = Target("toxiproxy", "proxy", "http://127.0.0.1:1/proxies/p", "p", "127.0.0.1:1", "", None, {})

@@ -5,7 +5,7 @@ from dataclasses import replace
 
 import pytest
 
-from simian_army.core import marks
+from simian_army.core.model import marks
 from simian_army.faults.kubernetes.common.nodes import keep_node, zone_annotations
 from simian_army.testing import FaultHarness
 from tests.faults.fake_port import FakePort

@@ -6,11 +6,11 @@ from typing import Any
 
 import pytest
 
-from simian_army.core import marks
-from simian_army.core.errors import Conflict, PlatformError, Refused, Unknown
 from simian_army.core.fault_options import FaultOptions
-from simian_army.core.model import Fault, Json, Selector, Target
-from simian_army.core.targets import SWEPT
+from simian_army.core.model import marks
+from simian_army.core.model.entities import Fault, Json, Selector, Target
+from simian_army.core.model.targets import SWEPT
+from simian_army.core.util.errors import Conflict, PlatformError, Refused, Unknown
 from simian_army.faults.kubernetes.rollout_restart import RESTARTED, RolloutRestart
 from simian_army.faults.kubernetes.scale_down import ScaleDown
 from simian_army.safety.quorum import SparedMembers

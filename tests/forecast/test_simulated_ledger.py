@@ -8,10 +8,10 @@ from typing import Any, cast
 
 import pytest
 
-from simian_army.core.attempts import Attempt
-from simian_army.core.backends import Ledger
-from simian_army.core.events import AuditEvent, Phase, Run
-from simian_army.core.model import Fault, Target
+from simian_army.core.events.attempts import Attempt
+from simian_army.core.events.backends import Ledger
+from simian_army.core.events.event import AuditEvent, Phase, Run
+from simian_army.core.model.entities import Fault, Target
 from simian_army.forecast.ledger import BEGUN, WHOLE, SimulatedLedger
 from tests.engine.fakes import NOW
 

@@ -11,7 +11,7 @@ import pytest
 from simian_army.app.context import read_config
 from simian_army.app.limits import budget_guard, due_after, working_week
 from simian_army.app.monkeys import schedule_of
-from simian_army.core.values import replace
+from simian_army.core.util.values import replace
 from simian_army.engine.decisions.guards import Guards
 from simian_army.forecast.simulation import FireList, Simulation
 from simian_army.safety.budget import Limits

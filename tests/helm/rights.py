@@ -4,7 +4,7 @@ from __future__ import annotations
 
 from typing import Any
 
-from simian_army.core.plugins import installed
+from simian_army.core.plugins.discovery import installed
 from tests.helm.chart import FULL, WHO, Helm, config_of, granted, offered
 
 FAULTS = sorted(name for name, one in installed("fault").items() if getattr(one.make, "platform", "") == "kubernetes")

@@ -15,7 +15,7 @@ from simian_army.agent.client import AgentClient
 from simian_army.app.context import open_context, read_config
 from simian_army.app.watchdog_process import run_watchdog
 from simian_army.config.compared_settings import compared_settings
-from simian_army.core.events import AuditEvent, Phase
+from simian_army.core.events.event import AuditEvent, Phase
 from simian_army.faults.kubernetes.latency.proxy_pods import READY_WITHIN
 from simian_army.platforms.kubernetes.kinds import find_kind
 from simian_army.recovery.watchdog.service import WatchdogService

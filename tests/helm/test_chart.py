@@ -17,8 +17,8 @@ from simian_army.actions.rbac import RbacRequest, manifests
 from simian_army.app.context import read_config
 from simian_army.app.halt_sources import halt_file
 from simian_army.cli.commands import app
-from simian_army.core.ports.kubernetes import HOG_IMAGE, TOXIPROXY
-from simian_army.core.resilience.settings import PYTHON_IMAGE
+from simian_army.core.model.resilience.settings import PYTHON_IMAGE
+from simian_army.core.plugins.ports.kubernetes import HOG_IMAGE, TOXIPROXY
 from simian_army.platforms.kubernetes.rbac_objects import Account
 from simian_army.scheduler.working_days import Rate
 from tests.docs import guides

@@ -5,7 +5,7 @@ from functools import partial
 import pytest
 import yaml
 
-from simian_army.core.packets import InjectorSettings
+from simian_army.core.evidence.packets import InjectorSettings
 from simian_army.faults.kubernetes.packets.manifest import injector_pod_spec
 from simian_army.injector.messages import InjectorSpec
 from tests.helm.chart import CHART, FULL, HOME, RELEASE, WHO, config_of, granted, of_kind, offered

@@ -11,7 +11,7 @@ from urllib.parse import parse_qs
 
 import pytest
 
-from simian_army.core.operators import POLICY_DENIAL
+from simian_army.core.model.restricted_operators import POLICY_DENIAL
 from tests.console.visitor import Visitor
 from tests.helm.chart import CHART, FULL, HOME, RELEASE
 from tests.helm.release import SHOP, monkey

@@ -9,7 +9,7 @@ from dataclasses import dataclass
 
 import pytest
 
-from simian_army.core.retest_requests import RETEST
+from simian_army.core.model.owner_retests import RETEST
 from tests.helm.chart import CHART, RELEASE
 from tests.helm.release import SHOP, Release, monkey
 from tests.helm.users import PLUGIN, User

@@ -5,8 +5,8 @@ import sys
 
 import pytest
 
-from simian_army.core.clock import SystemClock
-from simian_army.core.values import replace
+from simian_army.core.util.clock import SystemClock
+from simian_army.core.util.values import replace
 from simian_army.monitoring.health import AgentStatus, HealthFiles, HeartbeatFile
 from tests.helm.chart import of_kind
 

@@ -12,9 +12,9 @@ import pytest
 from simian_army.app.cluster import kubernetes_of
 from simian_army.app.context import read_config
 from simian_army.app.platforms import connect
-from simian_army.core.clock import SystemClock
-from simian_army.core.errors import Forbidden
-from simian_army.core.values import replace
+from simian_army.core.util.clock import SystemClock
+from simian_army.core.util.errors import Forbidden
+from simian_army.core.util.values import replace
 from simian_army.platforms.kubernetes.kinds import CONFIGMAP
 from simian_army.platforms.kubernetes.request import Call
 from simian_army.platforms.kubernetes.summary_configmaps import SummaryConfigMaps

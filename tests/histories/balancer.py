@@ -4,9 +4,9 @@ from __future__ import annotations
 
 from dataclasses import dataclass, replace
 
-from simian_army.core.ports.aws import SETTLING
-from simian_army.core.real_work import UserRequests
-from simian_army.core.retests import EarlierFailure
+from simian_army.core.evidence.real_work import UserRequests
+from simian_army.core.evidence.retests import EarlierFailure
+from simian_army.core.plugins.ports.aws import SETTLING
 from simian_army.counters.balancer import READ_EVERY, BalancerReader, Minute
 from simian_army.counters.samples import Period
 from simian_army.counters.waiting import ScrapePending

@@ -6,10 +6,10 @@ from bisect import bisect_left
 from dataclasses import replace
 from operator import itemgetter
 
-from simian_army.core.fault_evidence import ProbeEvidence
-from simian_army.core.real_work import UserRequests
-from simian_army.core.retests import EarlierFailure
-from simian_army.core.values import replace as replace_value
+from simian_army.core.evidence.fault_evidence import ProbeEvidence
+from simian_army.core.evidence.real_work import UserRequests
+from simian_army.core.evidence.retests import EarlierFailure
+from simian_army.core.util.values import replace as replace_value
 from simian_army.counters.request_counts import count_requests, find_current_outage
 from simian_army.counters.request_reader import HISTORY
 from simian_army.counters.request_sources import PRESETS

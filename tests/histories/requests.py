@@ -13,14 +13,14 @@ from datetime import UTC, datetime, timedelta
 from functools import cached_property
 from types import SimpleNamespace
 
-from simian_army.core.events import EventFactory, Run
+from simian_army.core.events.event import EventFactory, Run
+from simian_army.core.evidence.pass_criteria import PassCriteria
+from simian_army.core.evidence.retests import EarlierFailure
 from simian_army.core.fault_options import FaultOptions
-from simian_army.core.measure_options import MeasureOptions
-from simian_army.core.model import Fault, Target
-from simian_army.core.pass_criteria import PassCriteria
-from simian_army.core.reasons import NO_REASON
-from simian_army.core.retests import EarlierFailure
-from simian_army.core.values import replace
+from simian_army.core.model.entities import Fault, Target
+from simian_army.core.model.measure_options import MeasureOptions
+from simian_army.core.model.reasons import NO_REASON
+from simian_army.core.util.values import replace
 from simian_army.measuring.owner_limits import DEFAULT_TIMEOUT, OwnerLimits
 from simian_army.measuring.partial_outage import HANG
 from simian_army.measuring.request_stream import MIN_RATE, RequestSource, Response

@@ -4,7 +4,7 @@ import math
 
 import pytest
 
-from simian_army.core.values import replace
+from simian_army.core.util.values import replace
 from simian_army.measuring import baseline, outages, partial_outage, route_rules
 from simian_army.measuring.run_measurements import RunMeasurements
 from simian_army.measuring.sampling import SteadyStateRecord

@@ -6,11 +6,11 @@ import math
 from collections.abc import Callable
 from dataclasses import dataclass
 
-from simian_army.core.fault_evidence import DependencyRelease, FaultEvidence, Release, WorkloadEvidence
-from simian_army.core.pass_criteria import PassCriteria
-from simian_army.core.real_work import UserRequests
-from simian_army.core.retests import EarlierFailure, RetestEvidence
-from simian_army.core.values import replace
+from simian_army.core.evidence.fault_evidence import DependencyRelease, FaultEvidence, Release, WorkloadEvidence
+from simian_army.core.evidence.pass_criteria import PassCriteria
+from simian_army.core.evidence.real_work import UserRequests
+from simian_army.core.evidence.retests import EarlierFailure, RetestEvidence
+from simian_army.core.util.values import replace
 from simian_army.counters.waiting import AFTER_FAILURE, PROXY_TIMEOUT, ReadSchedule, ScrapePending
 from simian_army.results.model import qualified
 from simian_army.results.real_work import failing_services

@@ -2,7 +2,7 @@
 
 import pytest
 
-from simian_army.core.values import replace
+from simian_army.core.util.values import replace
 from simian_army.judge.comparison import ComparisonSettings
 from simian_army.judge.judge import judge_series
 from simian_army.judge.losses.history import History

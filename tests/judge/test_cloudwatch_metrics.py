@@ -7,8 +7,8 @@ from datetime import timedelta
 
 import pytest
 
-from simian_army.core.clock import SystemClock
-from simian_army.core.model import Target
+from simian_army.core.model.entities import Target
+from simian_army.core.util.clock import SystemClock
 from simian_army.embedded.aws import CloudServer
 from simian_army.judge.comparison import ComparisonSettings
 from simian_army.judge.metrics.cloudwatch import CloudWatchMetrics

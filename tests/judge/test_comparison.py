@@ -13,8 +13,8 @@ from urllib.parse import parse_qsl, unquote_to_bytes
 import msgspec
 import pytest
 
-from simian_army.core.conversion import convert
-from simian_army.core.values import replace
+from simian_army.core.util.conversion import convert
+from simian_army.core.util.values import replace
 from simian_army.judge.comparison import ComparisonSettings
 from simian_army.judge.metrics.chart_samples import History
 from simian_army.judge.metrics.members import parse_members

@@ -7,7 +7,7 @@ from random import Random
 
 import pytest
 
-from simian_army.core.errors import UsageError
+from simian_army.core.util.errors import UsageError
 from simian_army.judge.metrics.files import read_files
 from tools.command import run_simian
 

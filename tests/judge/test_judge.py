@@ -8,7 +8,7 @@ from random import Random
 import msgspec
 import pytest
 
-from simian_army.core.conversion import convert
+from simian_army.core.util.conversion import convert
 from simian_army.judge.judge import Judge, judge_series
 from simian_army.judge.model import Judgement, Metric, Rules
 from simian_army.judge.repeated_looks import judge_so_far

@@ -7,7 +7,7 @@ from pathlib import Path
 
 import pytest
 
-from simian_army.core.clock import SystemClock
+from simian_army.core.util.clock import SystemClock
 from simian_army.embedded.demo_proxies import Backend
 from simian_army.embedded.toxiproxy.server import ToxiServer
 from simian_army.measuring import sampling

@@ -2,7 +2,7 @@
 
 import pytest
 
-from simian_army.core.errors import UsageError
+from simian_army.core.util.errors import UsageError
 from simian_army.judge import judge
 from simian_army.judge.evidence import evidence
 from simian_army.judge.metrics.files import read_files

@@ -4,7 +4,7 @@ from __future__ import annotations
 
 import pytest
 
-from simian_army.core.errors import UsageError
+from simian_army.core.util.errors import UsageError
 from simian_army.judge.metrics.members import Members, fill_members, parse_members, refuse_overlap
 from tests.stub_server import Reply, serving
 from tools.command import run_simian

@@ -8,7 +8,7 @@ from datetime import UTC, datetime
 from pathlib import Path
 from typing import Protocol
 
-from simian_army.core.events import AuditEvent, Phase
+from simian_army.core.events.event import AuditEvent, Phase
 from simian_army.ledger.ledger import SqlLedger
 from tools.cluster.postgres import Postgres
 

@@ -17,11 +17,11 @@ from zoneinfo import ZoneInfo
 
 import pytest
 
-from simian_army.core.attempts import Attempt
-from simian_army.core.events import Phase
-from simian_army.core.fault_events import fault_json
-from simian_army.core.model import Decision, Fault, Halt, Target
-from simian_army.core.protocols import Scene
+from simian_army.core.events.attempts import Attempt
+from simian_army.core.events.event import Phase
+from simian_army.core.events.fault_events import fault_json
+from simian_army.core.model.entities import Decision, Fault, Halt, Target
+from simian_army.core.plugins.protocols import Scene
 from simian_army.safety.budget import BudgetGuard, Limits
 from simian_army.scheduler.working_days import WorkingWeek
 from tests.ledger.places import NOW, Place, filled, note, opened

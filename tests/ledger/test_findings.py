@@ -4,8 +4,8 @@ from __future__ import annotations
 
 import pytest
 
-from simian_army.core.errors import LedgerError
-from simian_army.core.events import AuditEvent, Phase
+from simian_army.core.events.event import AuditEvent, Phase
+from simian_army.core.util.errors import LedgerError
 from simian_army.ledger.ledger import SqlLedger
 from simian_army.monitoring.event_listeners import OncePerEvent
 from tests.ledger.places import Place, note, opened

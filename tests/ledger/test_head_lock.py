@@ -6,7 +6,7 @@ from pathlib import Path
 
 import pytest
 
-from simian_army.core import files
+from simian_army.core.util import files
 from simian_army.ledger.head import Head, HeadCheck, HeadFile, Standing
 from simian_army.ledger.keys import FleetKeys
 

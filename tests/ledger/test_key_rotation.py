@@ -6,10 +6,10 @@ from pathlib import Path
 
 import pytest
 
-from simian_army.core.errors import LedgerError
-from simian_army.core.events import Phase
-from simian_army.core.key_ids import key_id
-from simian_army.core.payloads.fleet import RotationData
+from simian_army.core.events.event import Phase
+from simian_army.core.events.payloads.fleet import RotationData
+from simian_army.core.util.errors import LedgerError
+from simian_army.core.util.key_ids import key_id
 from simian_army.ledger.head import Head, HeadFile
 from simian_army.ledger.keys import FleetKeys
 from simian_army.ledger.ledger import _INSERT, SqlLedger

@@ -9,16 +9,16 @@ from random import Random
 
 import pytest
 
-from simian_army.core.events import AuditEvent, Phase
-from simian_army.core.fault_evidence import WorkloadResult
-from simian_army.core.model import Target
-from simian_army.core.payloads.faults import IntentData
-from simian_army.core.payloads.results import OutcomeData, ResilienceData
-from simian_army.core.resilience.model import ResilienceReport, ResilienceTest, Weakness
-from simian_army.core.retests import Retest
-from simian_army.core.severity import BAD, CLEAN, INCONCLUSIVE
-from simian_army.core.subjects import Location, Subject
-from simian_army.core.values import replace
+from simian_army.core.events.event import AuditEvent, Phase
+from simian_army.core.events.payloads.faults import IntentData
+from simian_army.core.events.payloads.results import OutcomeData, ResilienceData
+from simian_army.core.events.severity import BAD, CLEAN, INCONCLUSIVE
+from simian_army.core.evidence.fault_evidence import WorkloadResult
+from simian_army.core.evidence.retests import Retest
+from simian_army.core.model.entities import Target
+from simian_army.core.model.resilience.model import ResilienceReport, ResilienceTest, Weakness
+from simian_army.core.model.tested_workloads import Location, Subject
+from simian_army.core.util.values import replace
 from simian_army.ledger import latest_outcomes
 from simian_army.ledger.ledger import SqlLedger
 from simian_army.results.coverage import cell_of

@@ -19,10 +19,10 @@ import pytest
 from hypothesis import HealthCheck, given, settings
 from hypothesis import strategies as st
 
-from simian_army.core.errors import AlreadyThere, LedgerError
-from simian_army.core.events import Phase
-from simian_army.core.model import Decision
-from simian_army.core.values import replace
+from simian_army.core.events.event import Phase
+from simian_army.core.model.entities import Decision
+from simian_army.core.util.errors import AlreadyThere, LedgerError
+from simian_army.core.util.values import replace
 from simian_army.ledger import attempts
 from simian_army.ledger.attempts import FaultHistory
 from simian_army.ledger.ledger import SqlLedger

@@ -9,10 +9,10 @@ from pathlib import Path
 
 import pytest
 
-from simian_army.core.errors import LedgerError, UsageError
-from simian_army.core.events import Phase
-from simian_army.core.severity import BAD
-from simian_army.core.values import replace
+from simian_army.core.events.event import Phase
+from simian_army.core.events.severity import BAD
+from simian_army.core.util.errors import LedgerError, UsageError
+from simian_army.core.util.values import replace
 from simian_army.ledger import ledger_copy, sqlite
 from simian_army.ledger.database import Connection, Row
 from simian_army.ledger.ledger import SqlLedger

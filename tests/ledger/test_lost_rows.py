@@ -7,8 +7,8 @@ from pathlib import Path
 
 import pytest
 
-from simian_army.core.events import Phase
-from simian_army.core.model import Decision
+from simian_army.core.events.event import Phase
+from simian_army.core.model.entities import Decision
 from simian_army.ledger.ledger import SqlLedger
 from simian_army.ledger.lost_rows import RECORD_KEY
 from tests.ledger.places import KEY, NOW, Place, filled, intent, note, opened, verified

@@ -13,10 +13,10 @@ from pathlib import Path
 import psycopg
 import pytest
 
-from simian_army.core.clock import SystemClock
-from simian_army.core.errors import AlreadyThere, LedgerError
-from simian_army.core.events import Phase
-from simian_army.core.files import beside
+from simian_army.core.events.event import Phase
+from simian_army.core.util.clock import SystemClock
+from simian_army.core.util.errors import AlreadyThere, LedgerError
+from simian_army.core.util.files import beside
 from simian_army.engine.outbox import Outbox
 from simian_army.ledger.ledger import SqlLedger
 from simian_army.ledger.postgres import WRITABLE, _connect, connect_options

@@ -8,7 +8,7 @@ import psycopg
 import pytest
 
 from simian_army.agent.leader.postgres import connect
-from simian_army.core.clock import SystemClock
+from simian_army.core.util.clock import SystemClock
 from simian_army.ledger.postgres import PostgresDatabase
 from simian_army.ledger.url import parse_url
 from tests.real.cluster.debian import postgres_binaries

@@ -8,9 +8,9 @@ from typing import Any
 
 import pytest
 
-from simian_army.core.events import EventFactory, Phase, Run
-from simian_army.core.fault_events import fault_json
-from simian_army.core.model import Fault, Target
+from simian_army.core.events.event import EventFactory, Phase, Run
+from simian_army.core.events.fault_events import fault_json
+from simian_army.core.model.entities import Fault, Target
 from simian_army.ledger.ledger import SqlLedger
 from simian_army.recovery.watchdog.state import WatchdogState
 from simian_army.results import readiness

@@ -8,7 +8,7 @@ from pathlib import Path
 
 import pytest
 
-from simian_army.core.events import Phase
+from simian_army.core.events.event import Phase
 from tests.ledger.places import NOW, File, Place, note, opened
 
 LATER = NOW + timedelta(days=1)

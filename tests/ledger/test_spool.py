@@ -11,10 +11,10 @@ import pytest
 from hypothesis import given
 from hypothesis import strategies as st
 
-from simian_army.core.clock import SystemClock
-from simian_army.core.errors import LedgerError
-from simian_army.core.events import AuditEvent, Phase
-from simian_army.core.values import replace
+from simian_army.core.events.event import AuditEvent, Phase
+from simian_army.core.util.clock import SystemClock
+from simian_army.core.util.errors import LedgerError
+from simian_army.core.util.values import replace
 from simian_army.engine.outbox import Outbox
 from simian_army.ledger.ledger import SqlLedger
 from simian_army.ledger.spool import FileSpool

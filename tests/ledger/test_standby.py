@@ -8,8 +8,8 @@ from pathlib import Path
 import pytest
 
 from simian_army.agent.leader.postgres import PostgresLeaseStore
-from simian_army.core.clock import SystemClock
-from simian_army.core.errors import LedgerError
+from simian_army.core.util.clock import SystemClock
+from simian_army.core.util.errors import LedgerError
 from tests.ledger.places import Served, note, opened
 from tools.cluster.postgres import PASSWORD, Postgres, find_binaries
 

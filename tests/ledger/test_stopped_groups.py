@@ -9,9 +9,9 @@ import pytest
 from hypothesis import given
 from hypothesis import strategies as st
 
-from simian_army.core.attempts import Attempt
-from simian_army.core.events import AuditEvent, Phase
-from simian_army.core.model import Decision, Halt
+from simian_army.core.events.attempts import Attempt
+from simian_army.core.events.event import AuditEvent, Phase
+from simian_army.core.model.entities import Decision, Halt
 from simian_army.ledger.fault_tables import OutcomeRows, follow_step
 from simian_army.ledger.ledger import SqlLedger
 from simian_army.ledger.rows import step_of

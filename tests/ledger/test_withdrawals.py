@@ -2,9 +2,9 @@
 
 import pytest
 
-from simian_army.core.events import Phase
-from simian_army.core.run_requests import WITHDRAW, WITHDRAWN, note_key
-from simian_army.core.values import replace
+from simian_army.core.events.event import Phase
+from simian_army.core.events.request_notes import WITHDRAW, WITHDRAWN, note_key
+from simian_army.core.util.values import replace
 from tests.ledger.places import note, opened
 
 REQUEST = 7

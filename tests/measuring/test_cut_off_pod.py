@@ -2,8 +2,8 @@
 
 import pytest
 
-from simian_army.core.outbound import DNS
-from simian_army.core.pass_criteria import PassCriteria
+from simian_army.core.evidence.pass_criteria import PassCriteria
+from simian_army.core.model.outbound_ports import DNS
 from simian_army.measuring.owner_limits import OwnerLimits
 from simian_army.measuring.route_rules import RouteLimits, judge_route
 from simian_army.measuring.timeline import FaultTimeline

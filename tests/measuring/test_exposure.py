@@ -2,9 +2,9 @@
 
 import pytest
 
-from simian_army.core.model import Fault
-from simian_army.core.proxy_faults import Errors
-from simian_army.core.values import replace
+from simian_army.core.model.entities import Fault
+from simian_army.core.model.proxy_faults import Errors
+from simian_army.core.util.values import replace
 from simian_army.faults.pass_criteria import toxic_latency
 from simian_army.measuring.exposure import combine_routes, judge_exposure
 from simian_army.measuring.timeline import FaultTimeline

@@ -5,10 +5,10 @@ import threading
 
 import pytest
 
-from simian_army.core.events import EventFactory
-from simian_army.core.fault_evidence import FailedRequests, ProbeEvidence
-from simian_army.core.http_client import HttpClient, HttpError
-from simian_army.core.pass_criteria import PassCriteria
+from simian_army.core.events.event import EventFactory
+from simian_army.core.evidence.fault_evidence import FailedRequests, ProbeEvidence
+from simian_army.core.evidence.pass_criteria import PassCriteria
+from simian_army.core.util.http_client import HttpClient, HttpError
 from simian_army.measuring.exposure import with_failures, with_requests
 from simian_army.measuring.partial_outage import HANG
 from simian_army.measuring.request_stream import RequestSource, RequestStream, Response, error_of

@@ -5,10 +5,10 @@ from datetime import timedelta
 
 import pytest
 
-from simian_army.core.events import EventFactory
-from simian_army.core.model import Target
-from simian_army.core.pass_criteria import PassCriteria
-from simian_army.core.values import replace
+from simian_army.core.events.event import EventFactory
+from simian_army.core.evidence.pass_criteria import PassCriteria
+from simian_army.core.model.entities import Target
+from simian_army.core.util.values import replace
 from simian_army.measuring.outages import failing_seconds
 from simian_army.measuring.owner_limits import NO_LIMITS, TIMEOUT, TOLERANCE, OwnerLimits, read_owner_limits
 from simian_army.measuring.partial_outage import HANG

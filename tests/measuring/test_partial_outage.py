@@ -2,8 +2,8 @@
 
 import pytest
 
-from simian_army.core.pass_criteria import PassCriteria
-from simian_army.core.values import replace
+from simian_army.core.evidence.pass_criteria import PassCriteria
+from simian_army.core.util.values import replace
 from simian_army.measuring.partial_outage import HANG, find_gap
 from simian_army.measuring.route_rules import RouteLimits, judge_route
 from simian_army.measuring.timeline import FaultTimeline

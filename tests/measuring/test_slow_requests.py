@@ -2,7 +2,7 @@
 
 import threading
 
-from simian_army.core.clock import SystemClock, wait_until
+from simian_army.core.util.clock import SystemClock, wait_until
 from simian_army.measuring.request_stream import Response
 from simian_army.measuring.slow_requests import MOST_OPEN, SlowRequestTimer
 from tests.engine.fakes import FakeClock

@@ -9,12 +9,12 @@ from typing import Any, cast
 
 import pytest
 
-from simian_army.core.events import AuditEvent, EventFactory, HeldFault, Phase
-from simian_army.core.fault_events import fault_json
-from simian_army.core.measure_options import MeasureOptions
-from simian_army.core.model import Evidence, Json, Target
-from simian_army.core.reasons import NO_REASON, Code, Reason
-from simian_army.core.values import replace
+from simian_army.core.events.event import AuditEvent, EventFactory, HeldFault, Phase
+from simian_army.core.events.fault_events import fault_json
+from simian_army.core.model.entities import Evidence, Json, Target
+from simian_army.core.model.measure_options import MeasureOptions
+from simian_army.core.model.reasons import NO_REASON, Code, Reason
+from simian_army.core.util.values import replace
 from simian_army.engine.hold import FaultHolder
 from simian_army.measuring.request_stream import RATE, RequestSource, RequestStream, Response
 from simian_army.measuring.sampling import AFTER, EVERY, SAVE_EVERY, ProbeRecord, SteadyStateRecord

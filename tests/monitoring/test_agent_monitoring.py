@@ -26,9 +26,9 @@ from simian_army.app.agent import build_agent
 from simian_army.app.build import App, build_app
 from simian_army.app.context import open_context, read_config
 from simian_army.app.monitoring import Monitoring, start_monitoring
-from simian_army.core.errors import ConfigError, LedgerError
-from simian_army.core.events import AuditEvent, Phase
-from simian_army.core.payloads.faults import EndData
+from simian_army.core.events.event import AuditEvent, Phase
+from simian_army.core.events.payloads.faults import EndData
+from simian_army.core.util.errors import ConfigError, LedgerError
 from simian_army.ledger.ledger import SqlLedger
 from simian_army.monitoring.notifications.apprise import AppriseNotifier
 from simian_army.monitoring.open_faults import OpenFaultCounts

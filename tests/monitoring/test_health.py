@@ -18,8 +18,8 @@ import pytest
 from simian_army.agent.web.monitoring import serving_monitoring
 from simian_army.cli import health as module
 from simian_army.cli.health import health
-from simian_army.core.errors import UsageError
-from simian_army.core.values import replace
+from simian_army.core.util.errors import UsageError
+from simian_army.core.util.values import replace
 from simian_army.monitoring.health import MAX_FILE_AGE, AgentStatus, HeartbeatFile, Reply, alive, ready
 from simian_army.testing import FakeClock
 from tests.refusing import refusing_port

@@ -8,17 +8,17 @@ from datetime import timedelta
 
 import pytest
 
-from simian_army.core.causes import CauseCode, FailureCause
-from simian_army.core.errors import LedgerError
-from simian_army.core.events import AuditEvent, EventFactory, Phase, Run
-from simian_army.core.fault_events import fault_json
-from simian_army.core.model import Fault, Target
-from simian_army.core.payloads.faults import IntentData
-from simian_army.core.payloads.results import OutcomeData
-from simian_army.core.ports.kubernetes import ObjectEvent
-from simian_army.core.reasons import Code
-from simian_army.core.targets import ObjectReference
-from simian_army.core.values import replace
+from simian_army.core.events.event import AuditEvent, EventFactory, Phase, Run
+from simian_army.core.events.fault_events import fault_json
+from simian_army.core.events.payloads.faults import IntentData
+from simian_army.core.events.payloads.results import OutcomeData
+from simian_army.core.evidence.causes import CauseCode, FailureCause
+from simian_army.core.model.entities import Fault, Target
+from simian_army.core.model.reasons import Code
+from simian_army.core.model.targets import ObjectReference
+from simian_army.core.plugins.ports.kubernetes import ObjectEvent
+from simian_army.core.util.errors import LedgerError
+from simian_army.core.util.values import replace
 from simian_army.monitoring.kubernetes_events.message import LONGEST_MESSAGE, events_of_failures, events_of_run
 from simian_army.monitoring.kubernetes_events.writer import EventWriter
 from simian_army.results.outcomes import outcome_data, revise

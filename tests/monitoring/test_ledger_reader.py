@@ -9,9 +9,9 @@ from pathlib import Path
 import pytest
 from structlog.testing import capture_logs
 
-from simian_army.core.attempts import Attempt
-from simian_army.core.errors import LedgerError
-from simian_army.core.events import AuditEvent, EventFactory, Phase
+from simian_army.core.events.attempts import Attempt
+from simian_army.core.events.event import AuditEvent, EventFactory, Phase
+from simian_army.core.util.errors import LedgerError
 from simian_army.ledger.ledger import SqlLedger
 from simian_army.monitoring.ledger_reader import MAX_ANSWER_AGE, HeadLog, LedgerReader
 from simian_army.testing import FakeClock

@@ -12,9 +12,9 @@ from typing import Any
 
 import pytest
 
-from simian_army.core.events import AuditEvent, Phase
-from simian_army.core.payloads.results import ResilienceData
-from simian_army.core.resilience.model import ResilienceReport, ResilienceTest
+from simian_army.core.events.event import AuditEvent, Phase
+from simian_army.core.events.payloads.results import ResilienceData
+from simian_army.core.model.resilience.model import ResilienceReport, ResilienceTest
 from simian_army.monitoring.log import _JsonHandler, configure, denials_text, log_event
 
 PDB = "PDB shop/till: 0 disruptions allowed"

@@ -10,10 +10,10 @@ from typing import Any
 import pytest
 from prometheus_client.parser import text_string_to_metric_families
 
-from simian_army.core.attempts import Attempt
-from simian_army.core.events import AuditEvent, EventFactory, Phase
-from simian_army.core.model import Target
-from simian_army.core.values import replace
+from simian_army.core.events.attempts import Attempt
+from simian_army.core.events.event import AuditEvent, EventFactory, Phase
+from simian_army.core.model.entities import Target
+from simian_army.core.util.values import replace
 from simian_army.ledger.ledger import SqlLedger
 from simian_army.monitoring.coverage_counts import CoverageCounts
 from simian_army.monitoring.health import AgentStatus

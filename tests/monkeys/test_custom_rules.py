@@ -10,8 +10,8 @@ from typing import Any
 import pytest
 
 from simian_army import Finding, Target
-from simian_army.core.errors import ParameterError
-from simian_army.core.plugins import Plugin
+from simian_army.core.plugins.discovery import Plugin
+from simian_army.core.util.errors import ParameterError
 from simian_army.monkeys.conformity import ConformityMonkey, custom_rules
 from tests.capabilities import needs_cel
 from tests.monkeys.expressions import RELEASED, SHOP, TRUE

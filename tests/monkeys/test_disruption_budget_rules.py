@@ -9,7 +9,7 @@ import msgspec
 import pytest
 
 from simian_army import Finding, Target
-from simian_army.core.kubernetes.workload_facts import BudgetStatus
+from simian_army.core.model.kubernetes.workload_facts import BudgetStatus
 from simian_army.monkeys.conformity import ConformityMonkey
 
 BUDGET = BudgetStatus("web", 2, None, 1, 3, 3)

@@ -9,7 +9,7 @@ from typing import Any
 import pytest
 
 from simian_army import Target
-from simian_army.core.errors import ParameterError
+from simian_army.core.util.errors import ParameterError
 from simian_army.monkeys.conformity import ConformityMonkey
 
 RULE = "simian-army/exempt.replicas"

@@ -11,7 +11,7 @@ import msgspec
 import pytest
 
 from simian_army import Finding, Target
-from simian_army.core.kubernetes.workload_facts import Autoscaler, BudgetStatus, Limits, Placement, ServedBy
+from simian_army.core.model.kubernetes.workload_facts import Autoscaler, BudgetStatus, Limits, Placement, ServedBy
 from simian_army.monkeys.conformity import ConformityMonkey
 
 CONTAINERS = "spec.template.spec.containers"

@@ -10,8 +10,16 @@ import msgspec
 import pytest
 
 from simian_army import Finding, Target
-from simian_army.core.kubernetes.workload_facts import HISTORY, LIMITS, PLACEMENT, History, Limits, PastFault, Placement
-from simian_army.core.values import replace
+from simian_army.core.model.kubernetes.workload_facts import (
+    HISTORY,
+    LIMITS,
+    PLACEMENT,
+    History,
+    Limits,
+    PastFault,
+    Placement,
+)
+from simian_army.core.util.values import replace
 from simian_army.monkeys.conformity import ConformityMonkey
 
 EVICT = "simian once pods --target shop/web"

@@ -8,8 +8,8 @@ from typing import Any
 import pytest
 
 from simian_army import Monkey, Target
-from simian_army.core.plugins import pick
-from simian_army.core.ports.toxiproxy import PARAMS, toxics_from_params
+from simian_army.core.plugins.discovery import pick
+from simian_army.core.plugins.ports.toxiproxy import PARAMS, toxics_from_params
 from simian_army.monkeys.latency import LatencyMonkey
 
 PROXIES = [Target("toxiproxy", "proxy", f"uid-{n}", f"shop-{n}", "", "", None, {}) for n in range(3)]

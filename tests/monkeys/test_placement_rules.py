@@ -10,8 +10,8 @@ import msgspec
 import pytest
 
 from simian_army import Finding, Target
-from simian_army.core.kubernetes.workload_facts import Autoscaler, Limits, Placement
-from simian_army.core.model import Floor
+from simian_army.core.model.entities import Floor
+from simian_army.core.model.kubernetes.workload_facts import Autoscaler, Limits, Placement
 from simian_army.monkeys.conformity import ConformityMonkey, aws_zone_rules, placement_rules
 
 RULES = [rule.name for rule in placement_rules.RULES]

@@ -14,7 +14,8 @@ from hypothesis import given, settings
 from hypothesis import strategies as st
 
 from simian_army import Target
-from simian_army.core.kubernetes.workload_facts import (
+from simian_army.core.model.entities import Floor
+from simian_army.core.model.kubernetes.workload_facts import (
     BUDGET_STATUS,
     HISTORY,
     LIMITS,
@@ -25,7 +26,6 @@ from simian_army.core.kubernetes.workload_facts import (
     PastFault,
     Placement,
 )
-from simian_army.core.model import Floor
 from simian_army.monkeys.conformity.monkey import RULES
 from simian_army.monkeys.conformity.proofs import report_proof
 from simian_army.monkeys.conformity.rule import Problem, Rule

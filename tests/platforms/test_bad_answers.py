@@ -17,7 +17,8 @@ import pytest
 from botocore import exceptions
 from botocore.parsers import ResponseParserError
 
-from simian_army.core.errors import (
+from simian_army.core.model.entities import Fault, Json, Selector, Target
+from simian_army.core.util.errors import (
     Conflict,
     EvictionRefused,
     Forbidden,
@@ -27,7 +28,6 @@ from simian_army.core.errors import (
     SimianError,
     Unknown,
 )
-from simian_army.core.model import Fault, Json, Selector, Target
 from simian_army.faults.aws.instance_stop import InstanceStop
 from simian_army.faults.kubernetes.node_cordon import NodeCordon
 from simian_army.faults.toxiproxy.proxy_latency import ProxyLatency

@@ -10,10 +10,10 @@ from typing import Any
 
 import pytest
 
-from simian_army.core.clock import SystemClock
-from simian_army.core.errors import PlatformError, Refused
-from simian_army.core.model import Fault, Json, Mark, Selector, Target
-from simian_army.core.protocols import FaultKind
+from simian_army.core.model.entities import Fault, Json, Mark, Selector, Target
+from simian_army.core.plugins.protocols import FaultKind
+from simian_army.core.util.clock import SystemClock
+from simian_army.core.util.errors import PlatformError, Refused
 from simian_army.embedded.aws import CloudServer
 from simian_army.embedded.kube.server import KubeServer
 from simian_army.embedded.toxiproxy.server import ToxiServer

@@ -6,7 +6,7 @@ import pytest
 from hypothesis import given, settings
 from hypothesis import strategies as st
 
-from simian_army.core.patterns import Scopes
+from simian_army.core.util.patterns import Scopes
 
 NAMES = st.text(alphabet="abc-", min_size=1, max_size=4)
 PATTERNS = st.lists(st.text(alphabet="abc-*!", min_size=1, max_size=4), max_size=4).map(tuple)

@@ -9,10 +9,10 @@ from typing import Any, cast
 
 import pytest
 
-from simian_army.core import marks
-from simian_army.core.errors import LedgerError
-from simian_army.core.events import NO_RUN, AuditEvent, Phase, Run
-from simian_army.core.model import Mark
+from simian_army.core.events.event import NO_RUN, AuditEvent, Phase, Run
+from simian_army.core.model import marks
+from simian_army.core.model.entities import Mark
+from simian_army.core.util.errors import LedgerError
 from simian_army.recovery.ledger_warnings import SETTLE
 from tests.marks import signed
 from tests.recovery.world import FLEET, HOLD, KEY, MarkedLevers, World, fault_on

@@ -8,14 +8,14 @@ from typing import Any, cast
 
 import pytest
 
-from simian_army.core.clock import SystemClock
-from simian_army.core.errors import LedgerError, SimianError
-from simian_army.core.events import Phase, Run
-from simian_army.core.payloads.findings import FindingData
-from simian_army.core.reasons import Code
-from simian_army.core.severity import INCONCLUSIVE
-from simian_army.core.threads import PeriodicTask
-from simian_army.core.values import replace
+from simian_army.core.events.event import Phase, Run
+from simian_army.core.events.payloads.findings import FindingData
+from simian_army.core.events.severity import INCONCLUSIVE
+from simian_army.core.model.reasons import Code
+from simian_army.core.util.clock import SystemClock
+from simian_army.core.util.errors import LedgerError, SimianError
+from simian_army.core.util.threads import PeriodicTask
+from simian_army.core.util.values import replace
 from simian_army.measuring.run_measurements import UNCOMPARED
 from simian_army.recovery.watchdog.record import CheckedRecord
 from simian_army.results.measurements import JUDGE, Measurement, Sample, to_data

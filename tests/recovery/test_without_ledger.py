@@ -7,9 +7,9 @@ from typing import Any, cast
 
 import pytest
 
-from simian_army.core.errors import SimianError
 from simian_army.core.fault_options import FaultKinds
-from simian_army.core.protocols import FaultKind
+from simian_army.core.plugins.protocols import FaultKind
+from simian_army.core.util.errors import SimianError
 from simian_army.recovery.watchdog.record import SignedRecords
 from simian_army.recovery.without_ledger import OLD, LedgerlessRevert, RevertedFault
 from tests.recovery.world import FLEET, HOLD, KEY, MarkedLevers, World

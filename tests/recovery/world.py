@@ -9,13 +9,13 @@ from functools import partial
 from pathlib import Path
 from typing import Any, cast
 
-from simian_army.core import marks
-from simian_army.core.errors import PlatformError
-from simian_army.core.events import EventFactory, HeldFault, Phase, Run
-from simian_army.core.fault_events import fault_json
-from simian_army.core.model import Evidence, Fault, Mark, Target
-from simian_army.core.protocols import Platform
-from simian_army.core.values import replace
+from simian_army.core.events.event import EventFactory, HeldFault, Phase, Run
+from simian_army.core.events.fault_events import fault_json
+from simian_army.core.model import marks
+from simian_army.core.model.entities import Evidence, Fault, Mark, Target
+from simian_army.core.plugins.protocols import Platform
+from simian_army.core.util.errors import PlatformError
+from simian_army.core.util.values import replace
 from simian_army.engine.in_flight import InFlight
 from simian_army.ledger.ledger import SqlLedger
 from simian_army.recovery.ledger_warnings import WarningWriter

@@ -10,7 +10,7 @@ from datetime import datetime
 from pathlib import Path
 from typing import Any
 
-from simian_army.core import marks
+from simian_army.core.model import marks
 from simian_army.embedded.kube.server import KubeServer
 from simian_army.embedded.kube.store import Key
 

@@ -10,7 +10,7 @@ from typing import Any, Literal, get_args, get_origin
 from msgspec import json
 
 from simian_army.config.model import REQUIRED, FieldInfo, SecretStr, Section, fields_of
-from simian_army.core.conversion import decode
+from simian_army.core.util.conversion import decode
 
 
 def schema_of(section: type[Section]) -> dict[str, Any]:

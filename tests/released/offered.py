@@ -23,7 +23,7 @@ from simian_army.config.gameday import GameDay
 from simian_army.config.model import Section
 from simian_army.config.schema import Settings
 from simian_army.core.fault_options import FaultOptions
-from simian_army.core.plugins import KINDS, installed
+from simian_army.core.plugins.discovery import KINDS, installed
 from simian_army.engine.decisions.guard_options import GuardOptions
 from tests.released.json_schema import schema_of
 from tests.released.snapshot import INTERFACE

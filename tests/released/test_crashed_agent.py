@@ -16,8 +16,8 @@ from simian_army.actions import revert
 from simian_army.app.context import open_context, read_config
 from simian_army.app.guards import BUILT_IN
 from simian_army.console.server import open_console
-from simian_army.core.clock import SystemClock
-from simian_army.core.events import Phase
+from simian_army.core.events.event import Phase
+from simian_army.core.util.clock import SystemClock
 from simian_army.embedded.kube.server import KubeServer
 from simian_army.faults.kubernetes.secret_fault import secret_backup
 from simian_army.recovery import recovery

@@ -6,7 +6,7 @@ from contextlib import closing
 
 import pytest
 
-from simian_army.core.reasons import Code, Reason, derive_reason, read_reason, reason_json
+from simian_army.core.model.reasons import Code, Reason, derive_reason, read_reason, reason_json
 from tests.released.crashed_agent import SAVED
 
 SENTENCES = [

@@ -5,7 +5,7 @@ from pathlib import Path
 
 import pytest
 
-from simian_army.core.payloads.results import ResilienceData
+from simian_army.core.events.payloads.results import ResilienceData
 from simian_army.features.resilience.report.formats import write
 from simian_army.report.formats import Format
 from tests.report.tested import report_of

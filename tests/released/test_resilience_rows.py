@@ -4,10 +4,10 @@ from __future__ import annotations
 
 import pytest
 
-from simian_army.core.events import Phase
-from simian_army.core.fault_events import fault_json
-from simian_army.core.payloads.base import AnyData
-from simian_army.core.values import replace
+from simian_army.core.events.event import Phase
+from simian_army.core.events.fault_events import fault_json
+from simian_army.core.events.payloads.base import AnyData
+from simian_army.core.util.values import replace
 from simian_army.recovery.watchdog.record import Record, from_text, to_text
 from simian_army.results.record import read_record
 from tests.ledger.places import NOW, File, note, opened

@@ -8,7 +8,7 @@ from pathlib import Path
 
 import pytest
 
-from simian_army.core.retest_requests import ANALYSED
+from simian_army.core.model.owner_retests import ANALYSED
 from tests.released.snapshot import released_source
 from tests.stories.failures import DELETE_WEB, repair, run_that_fails_two, simian
 from tests.stories.owners import leading

@@ -18,9 +18,9 @@ import pytest
 
 from simian_army.app.context import read_config
 from simian_army.config.gameday_spec import read_spec
-from simian_army.core.events import AuditEvent, Phase
-from simian_army.core.payloads.faults import RestartData
-from simian_army.core.payloads.results import OutcomeData, ResilienceData
+from simian_army.core.events.event import AuditEvent, Phase
+from simian_army.core.events.payloads.faults import RestartData
+from simian_army.core.events.payloads.results import OutcomeData, ResilienceData
 from simian_army.features.gameday.objects.status import as_json, status_in
 from simian_army.judge.losses.history_file import HistoryFile
 from simian_army.platforms.kubernetes.game_days import GameDayObject

@@ -1,8 +1,8 @@
 """A report whose dependency table has a column for every kind of failure."""
 
-from simian_army.core.resilience.dependency_facts import Cell, DependencyFacts, RouteFacts
-from simian_army.core.resilience.model import CheckResult, ResilienceReport, Weakness
-from simian_army.core.values import replace
+from simian_army.core.model.resilience.dependency_facts import Cell, DependencyFacts, RouteFacts
+from simian_army.core.model.resilience.model import CheckResult, ResilienceReport, Weakness
+from simian_army.core.util.values import replace
 from simian_army.features.resilience.planning.plan import Dependency
 from simian_army.features.resilience.registry import all_checks, all_failures
 

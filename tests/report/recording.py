@@ -8,12 +8,12 @@ from typing import Any
 import msgspec
 
 from simian_army.agent.game_day_steps import GameDayPlan, Step
-from simian_army.core.events import EventFactory, Phase, Run
-from simian_army.core.fault_events import fault_json, subjects_data
-from simian_army.core.kubernetes.pods import PodChange, PodEvent, PodReport
-from simian_army.core.model import Fault, Identity, Target
-from simian_army.core.subjects import Subject
-from simian_army.core.values import replace
+from simian_army.core.events.event import EventFactory, Phase, Run
+from simian_army.core.events.fault_events import fault_json, subjects_data
+from simian_army.core.model.entities import Fault, Identity, Target
+from simian_army.core.model.kubernetes.pods import PodChange, PodEvent, PodReport
+from simian_army.core.model.tested_workloads import Subject
+from simian_army.core.util.values import replace
 from simian_army.features.gameday.log import GameDayLog
 from simian_army.judge.model import Judgement, MetricResult
 from simian_army.ledger.ledger import SqlLedger

@@ -6,7 +6,7 @@ from datetime import timedelta
 
 import pytest
 
-from simian_army.core.values import replace
+from simian_army.core.util.values import replace
 from simian_army.report.charts import Axis, fault_chart, probe_chart
 from simian_army.report.model import InjectedFault, MeasuredProbe, Section
 from simian_army.report.words import time_line

@@ -9,7 +9,7 @@ from typing import Any
 
 import pytest
 
-from simian_army.core.values import replace
+from simian_army.core.util.values import replace
 from simian_army.judge.losses.history import History
 from simian_army.judge.losses.totals import add_up
 from simian_army.judge.metrics.allowance import Allowance

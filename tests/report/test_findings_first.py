@@ -5,8 +5,8 @@ from datetime import date
 
 import pytest
 
-from simian_army.core.resilience.model import CheckResult
-from simian_army.core.values import replace
+from simian_army.core.model.resilience.model import CheckResult
+from simian_army.core.util.values import replace
 from simian_army.features.resilience.cli.printer import ProgressPrinter
 from simian_army.features.resilience.report import dependency_legend
 from simian_army.features.resilience.report.formats import write

@@ -5,7 +5,7 @@ from datetime import UTC, datetime, timedelta
 
 import pytest
 
-from simian_army.core.resilience.dependency_facts import (
+from simian_army.core.model.resilience.dependency_facts import (
     ORIGINAL_COLUMNS,
     Cell,
     Column,
@@ -13,10 +13,10 @@ from simian_army.core.resilience.dependency_facts import (
     Pool,
     RouteFacts,
 )
-from simian_army.core.resilience.discovery import RequestPath, Source
-from simian_army.core.resilience.experiments import Conditions, Experiment, ExperimentResult
-from simian_army.core.resilience.model import CheckResult, ResilienceReport, ResilienceTest, Weakness
-from simian_army.core.values import replace
+from simian_army.core.model.resilience.discovery import RequestPath, Source
+from simian_army.core.model.resilience.experiments import Conditions, Experiment, ExperimentResult
+from simian_army.core.model.resilience.model import CheckResult, ResilienceReport, ResilienceTest, Weakness
+from simian_army.core.util.values import replace
 from simian_army.features.resilience.cli.document import as_document
 from simian_army.features.resilience.cli.printer import ProgressPrinter
 from simian_army.features.resilience.report.content import results_of

@@ -8,7 +8,7 @@ from pathlib import Path
 
 import pytest
 
-from simian_army.core.events import Phase
+from simian_army.core.events.event import Phase
 from simian_army.ledger.ledger import SqlLedger
 from simian_army.report.formats import Format, render
 from simian_army.report.model import PeriodReport

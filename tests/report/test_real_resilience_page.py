@@ -7,7 +7,7 @@ from pathlib import Path
 import pytest
 from playwright.sync_api import Browser, expect
 
-from simian_army.core.resilience.model import ResilienceReport
+from simian_army.core.model.resilience.model import ResilienceReport
 from simian_army.features.resilience.report.formats import write
 from simian_army.report.formats import Format
 from tests.chromium import DESKTOP, PHONE, Tabs, barriers, browser, tabs

@@ -12,7 +12,7 @@ from xml.etree import ElementTree
 import pytest
 from markdown_it import MarkdownIt
 
-from simian_army.core.events import EventFactory, Phase, Run
+from simian_army.core.events.event import EventFactory, Phase, Run
 from simian_army.features.resilience.report.formats import write
 from simian_army.ledger.ledger import SqlLedger
 from simian_army.report.formats import Format

@@ -15,16 +15,16 @@ from markdown_it import MarkdownIt
 
 from simian_army.agent.game_day_steps import GameDayPlan, Step
 from simian_army.app.context import open_context, read_config
-from simian_army.core.causes import CauseCode, FailureCause
-from simian_army.core.events import EventFactory, Phase
-from simian_army.core.fault_events import fault_json, subjects_data
-from simian_army.core.fault_evidence import FaultEvidence, WorkloadEvidence, WorkloadResult
-from simian_army.core.kubernetes.pods import PodChange, PodEvent, PodReport
-from simian_army.core.model import Fault, Target
-from simian_army.core.payloads.results import OutcomeData, ResilienceData
-from simian_army.core.resilience.model import ResilienceReport
-from simian_army.core.subjects import Subject
-from simian_army.core.values import replace
+from simian_army.core.events.event import EventFactory, Phase
+from simian_army.core.events.fault_events import fault_json, subjects_data
+from simian_army.core.events.payloads.results import OutcomeData, ResilienceData
+from simian_army.core.evidence.causes import CauseCode, FailureCause
+from simian_army.core.evidence.fault_evidence import FaultEvidence, WorkloadEvidence, WorkloadResult
+from simian_army.core.model.entities import Fault, Target
+from simian_army.core.model.kubernetes.pods import PodChange, PodEvent, PodReport
+from simian_army.core.model.resilience.model import ResilienceReport
+from simian_army.core.model.tested_workloads import Subject
+from simian_army.core.util.values import replace
 from simian_army.features.gameday.log import GameDayLog
 from simian_army.features.gameday.report import read_game_day, read_report
 from simian_army.features.resilience.report.formats import write

@@ -9,10 +9,10 @@ from xml.etree.ElementTree import fromstring
 
 import pytest
 
-from simian_army.core.payloads.results import ResilienceData
-from simian_army.core.resilience.model import CheckResult, ResilienceReport, ResilienceTest, Weakness
-from simian_army.core.resilience.request_plots import Mark, Plot, RouteCounts
-from simian_army.core.values import replace
+from simian_army.core.events.payloads.results import ResilienceData
+from simian_army.core.model.resilience.model import CheckResult, ResilienceReport, ResilienceTest, Weakness
+from simian_army.core.model.resilience.request_plots import Mark, Plot, RouteCounts
+from simian_army.core.util.values import replace
 from simian_army.features.resilience.registry import all_checks
 from simian_army.features.resilience.report.figures import figure_of, plots_showing
 from simian_army.features.resilience.report.formats import write

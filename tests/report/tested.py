@@ -4,10 +4,10 @@ from __future__ import annotations
 
 from datetime import UTC, datetime
 
-from simian_army.core.resilience.dependency_facts import Cell, DependencyFacts, RouteFacts
-from simian_army.core.resilience.model import CheckResult, ResilienceReport, ResilienceTest, Weakness
-from simian_army.core.resilience.request_plots import Mark, Plot, RouteCounts
-from simian_army.core.values import replace
+from simian_army.core.model.resilience.dependency_facts import Cell, DependencyFacts, RouteFacts
+from simian_army.core.model.resilience.model import CheckResult, ResilienceReport, ResilienceTest, Weakness
+from simian_army.core.model.resilience.request_plots import Mark, Plot, RouteCounts
+from simian_army.core.util.values import replace
 from simian_army.features.resilience.registry import all_checks
 from simian_army.report import model
 from simian_army.results.resilience.result import report_result

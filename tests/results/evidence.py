@@ -1,6 +1,6 @@
 """An example of the evidence for each rule in ``results/verdict.py``. The target is a pod of ``web``."""
 
-from simian_army.core.fault_evidence import (
+from simian_army.core.evidence.fault_evidence import (
     FaultEvidence,
     ProbeEvidence,
     Release,
@@ -8,12 +8,12 @@ from simian_army.core.fault_evidence import (
     UnschedulablePod,
     WorkloadEvidence,
 )
-from simian_army.core.packets import PacketEvidence
-from simian_army.core.pass_criteria import PassCriteria
-from simian_army.core.real_work import UserRequests, WorkerProgress
-from simian_army.core.reasons import Code, Reason
-from simian_army.core.restart_problems import LastChange, RestartProblem, Symptom
-from simian_army.core.values import replace
+from simian_army.core.evidence.packets import PacketEvidence
+from simian_army.core.evidence.pass_criteria import PassCriteria
+from simian_army.core.evidence.real_work import UserRequests, WorkerProgress
+from simian_army.core.evidence.restart_problems import LastChange, RestartProblem, Symptom
+from simian_army.core.model.reasons import Code, Reason
+from simian_army.core.util.values import replace
 from simian_army.faults.pass_criteria import NODE_LOSS, POD_LOSS, pressure
 
 WEB = "shop/Deployment/web"

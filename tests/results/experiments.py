@@ -1,7 +1,7 @@
 """Build dependency tests that find or rule out ``no-timeout`` in one experiment."""
 
-from simian_army.core.resilience.experiments import Conditions, Experiment, ExperimentResult
-from simian_army.core.resilience.model import ResilienceTest, Weakness
+from simian_army.core.model.resilience.experiments import Conditions, Experiment, ExperimentResult
+from simian_army.core.model.resilience.model import ResilienceTest, Weakness
 
 ID = "no-timeout"
 

@@ -1,8 +1,8 @@
 """Stored outcomes and runs, built from evidence."""
 
-from simian_army.core.events import EventFactory, Phase, Run
-from simian_army.core.model import Target
-from simian_army.core.payloads.results import OutcomeData
+from simian_army.core.events.event import EventFactory, Phase, Run
+from simian_army.core.events.payloads.results import OutcomeData
+from simian_army.core.model.entities import Target
 from simian_army.results.measurements import Conclusion
 from simian_army.results.outcomes import outcome_data
 from simian_army.results.record import FaultRecord, RunRecord

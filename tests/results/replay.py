@@ -25,9 +25,9 @@ from simian_army.console.attribution import who_is_behind
 from simian_army.console.game_day.shown_day import read_day
 from simian_army.console.game_day.time_line import time_line_of
 from simian_army.console.runs import show_runs
-from simian_army.core.errors import PlatformError
-from simian_army.core.events import AuditEvent, Phase
-from simian_army.core.values import replace
+from simian_army.core.events.event import AuditEvent, Phase
+from simian_army.core.util.errors import PlatformError
+from simian_army.core.util.values import replace
 from simian_army.features.gameday.report import read_report
 from simian_army.ledger.ledger import SqlLedger
 from simian_army.report import markdown, web_page

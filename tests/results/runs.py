@@ -6,12 +6,12 @@ from collections.abc import Callable, Sequence
 from datetime import timedelta
 from typing import Any, NamedTuple
 
-from simian_army.core.backends import Ledger
-from simian_army.core.events import EventFactory, Phase, Run
-from simian_army.core.fault_events import fault_json
-from simian_army.core.model import Fault, Target
-from simian_army.core.reasons import Code, Reason, reason_json
-from simian_army.core.values import replace
+from simian_army.core.events.backends import Ledger
+from simian_army.core.events.event import EventFactory, Phase, Run
+from simian_army.core.events.fault_events import fault_json
+from simian_army.core.model.entities import Fault, Target
+from simian_army.core.model.reasons import Code, Reason, reason_json
+from simian_army.core.util.values import replace
 from simian_army.results.measurements import (
     Conclusion,
     Measurement,

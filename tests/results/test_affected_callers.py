@@ -4,15 +4,15 @@ import json
 
 import pytest
 
-from simian_army.core.callers import Caller, with_callers
-from simian_army.core.clock import SystemClock
-from simian_army.core.events import EventFactory, Phase
-from simian_army.core.fault_events import intent_data
-from simian_army.core.fault_evidence import FaultEvidence, ProbeEvidence, WorkloadEvidence
-from simian_army.core.kubernetes.pods import PodReport
-from simian_army.core.model import Fault, Target
-from simian_army.core.payloads.results import OutcomeData
-from simian_army.core.targets import ObjectReference
+from simian_army.core.events.event import EventFactory, Phase
+from simian_army.core.events.fault_events import intent_data
+from simian_army.core.events.payloads.results import OutcomeData
+from simian_army.core.evidence.fault_evidence import FaultEvidence, ProbeEvidence, WorkloadEvidence
+from simian_army.core.model.callers import Caller, with_callers
+from simian_army.core.model.entities import Fault, Target
+from simian_army.core.model.kubernetes.pods import PodReport
+from simian_army.core.model.targets import ObjectReference
+from simian_army.core.util.clock import SystemClock
 from simian_army.results.affected_callers import affected_callers
 from simian_army.results.outcomes import outcome_data
 

@@ -4,10 +4,10 @@ from datetime import timedelta
 
 import pytest
 
-from simian_army.core.alerts import AlertChange, AlertResult
-from simian_army.core.events import EventFactory, Phase, Run
-from simian_army.core.payloads.results import OutcomeData
-from simian_army.core.reasons import Code, Reason
+from simian_army.core.events.event import EventFactory, Phase, Run
+from simian_army.core.events.payloads.results import OutcomeData
+from simian_army.core.evidence.alerts import AlertChange, AlertResult
+from simian_army.core.model.reasons import Code, Reason
 from simian_army.results.alerts import ExpectedAlert, judge_alert, with_alerts
 from simian_army.results.measurements import Answer, Sample
 from simian_army.results.model import as_untested, result

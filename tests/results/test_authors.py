@@ -4,8 +4,8 @@ from __future__ import annotations
 
 import pytest
 
-from simian_army.core.events import EventFactory, Phase
-from simian_army.core.payloads.fleet import HaltData
+from simian_army.core.events.event import EventFactory, Phase
+from simian_army.core.events.payloads.fleet import HaltData
 from simian_army.results.authors import author_of
 from tests.engine.fakes import FakeClock
 

@@ -11,12 +11,12 @@ from types import SimpleNamespace
 import pytest
 from msgspec.json import encode
 
-from simian_army.core.causes import CauseCode, FailureCause
-from simian_army.core.fault_evidence import FaultEvidence, RoleChange, UnschedulablePod, WorkloadEvidence
-from simian_army.core.kubernetes.pod_problems import ContainerProblem, PodProblem, Termination, WorkloadProblems
-from simian_army.core.kubernetes.pods import PodChange, PodEvent
-from simian_army.core.model import Target
-from simian_army.core.server_clock import ServerDate
+from simian_army.core.evidence.causes import CauseCode, FailureCause
+from simian_army.core.evidence.fault_evidence import FaultEvidence, RoleChange, UnschedulablePod, WorkloadEvidence
+from simian_army.core.model.entities import Target
+from simian_army.core.model.kubernetes.pod_problems import ContainerProblem, PodProblem, Termination, WorkloadProblems
+from simian_army.core.model.kubernetes.pods import PodChange, PodEvent
+from simian_army.core.model.server_clock import ServerDate
 from simian_army.engine.evidence.diagnosis import find_problems
 from simian_army.engine.evidence.pod_exits import Injection
 from simian_army.engine.evidence.pod_history import WorkloadHistory

@@ -2,8 +2,8 @@
 
 import pytest
 
-from simian_army.core.payloads.faults import EndData
-from simian_army.core.reasons import Code
+from simian_army.core.events.payloads.faults import EndData
+from simian_army.core.model.reasons import Code
 from simian_army.results.callers import traffic_caveat, traffic_caveats
 from simian_army.results.record import FaultRecord
 from simian_army.results.requests import RequestTotals

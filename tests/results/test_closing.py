@@ -5,9 +5,9 @@ from datetime import UTC, datetime, timedelta
 import pytest
 
 from simian_army.app.resilience.self_reports import is_in_ledger
-from simian_army.core.resilience.dependency_facts import Cell, DependencyFacts, RouteFacts
-from simian_army.core.resilience.model import ResilienceReport, ResilienceTest, Weakness
-from simian_army.core.values import replace
+from simian_army.core.model.resilience.dependency_facts import Cell, DependencyFacts, RouteFacts
+from simian_army.core.model.resilience.model import ResilienceReport, ResilienceTest, Weakness
+from simian_army.core.util.values import replace
 from simian_army.results.resilience.closing import MAX_REMEMBERED, apply_report
 from simian_army.results.resilience.history import WorkloadTests
 from simian_army.results.resilience.published import parse_summary, write_summary

@@ -4,8 +4,8 @@ from __future__ import annotations
 
 import pytest
 
-from simian_army.core.cloud_problems import CloudProblems, StoppedTask
-from simian_army.core.fault_evidence import FaultEvidence, WorkloadEvidence
+from simian_army.core.evidence.cloud_problems import CloudProblems, StoppedTask
+from simian_army.core.evidence.fault_evidence import FaultEvidence, WorkloadEvidence
 from simian_army.results.causes import find_causes
 from simian_army.results.verdict import decide
 

@@ -2,7 +2,7 @@
 
 import pytest
 
-from simian_army.core.causes import CauseCode
+from simian_army.core.evidence.causes import CauseCode
 from simian_army.faults.pass_criteria import latency
 from simian_army.measuring.exposure import with_failures
 from simian_army.measuring.slow_requests import MOST_OPEN, summarise_times

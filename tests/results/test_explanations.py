@@ -2,14 +2,14 @@
 
 import pytest
 
-from simian_army.core.causes import CauseCode, FailureCause
-from simian_army.core.events import BY_INJECT, Phase
-from simian_army.core.fault_evidence import FailedRequests
-from simian_army.core.model import Target
-from simian_army.core.payloads.runs import RunData
-from simian_army.core.reasons import Code, Reason
-from simian_army.core.retests import EarlierFailure, RetestEvidence
-from simian_army.core.values import replace
+from simian_army.core.events.event import BY_INJECT, Phase
+from simian_army.core.events.payloads.runs import RunData
+from simian_army.core.evidence.causes import CauseCode, FailureCause
+from simian_army.core.evidence.fault_evidence import FailedRequests
+from simian_army.core.evidence.retests import EarlierFailure, RetestEvidence
+from simian_army.core.model.entities import Target
+from simian_army.core.model.reasons import Code, Reason
+from simian_army.core.util.values import replace
 from simian_army.faults.pass_criteria import NODE_LOSS
 from simian_army.monitoring.notifications.channel import Subscription
 from simian_army.results.cause_advice import advice_for

@@ -4,9 +4,9 @@ from datetime import UTC, datetime
 
 import pytest
 
-from simian_army.core.attempts import Pause, SpentRate
-from simian_army.core.model import Halt
-from simian_army.core.values import replace
+from simian_army.core.events.attempts import Pause, SpentRate
+from simian_army.core.model.entities import Halt
+from simian_army.core.util.values import replace
 from simian_army.results.explanation import Explanation
 from simian_army.results.failures import WorkloadFailure
 from simian_army.results.fleet_summary import FailureRow, FleetFacts, summarise

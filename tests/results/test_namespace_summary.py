@@ -7,7 +7,7 @@ from datetime import UTC, datetime, timedelta
 import pytest
 from structlog.testing import capture_logs
 
-from simian_army.core.values import replace
+from simian_army.core.util.values import replace
 from simian_army.features.summaries.texts import TEXTS
 from simian_army.results.namespace_summary import (
     MAX_SIZE,

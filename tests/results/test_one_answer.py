@@ -14,8 +14,8 @@ import pytest
 from prometheus_client.parser import text_string_to_metric_families
 
 from simian_army.agent import client, request_handler
-from simian_army.core.backends import Ledger
-from simian_army.core.events import EventFactory, Phase, Run
+from simian_army.core.events.backends import Ledger
+from simian_army.core.events.event import EventFactory, Phase, Run
 from simian_army.engine.engine import Engine
 from simian_army.engine.model import Candidates, FiredRun
 from simian_army.features.gameday import executors, running_steps

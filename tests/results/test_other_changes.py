@@ -4,13 +4,13 @@ from types import SimpleNamespace
 
 import pytest
 
-from simian_army.core.events import NO_RUN, EventFactory, Phase, with_caller_owners
-from simian_army.core.fault_evidence import DependencyRelease, Release
-from simian_army.core.model import Target
-from simian_army.core.reasons import Code
-from simian_army.core.retests import EarlierFailure, RetestEvidence
-from simian_army.core.targets import OWNER
-from simian_army.core.values import replace
+from simian_army.core.events.event import NO_RUN, EventFactory, Phase, with_caller_owners
+from simian_army.core.evidence.fault_evidence import DependencyRelease, Release
+from simian_army.core.evidence.retests import EarlierFailure, RetestEvidence
+from simian_army.core.model.entities import Target
+from simian_army.core.model.reasons import Code
+from simian_army.core.model.targets import OWNER
+from simian_army.core.util.values import replace
 from simian_army.faults.pass_criteria import NODE_LOSS
 from simian_army.monitoring.notifications.channel import Notifications, Subscription
 from simian_army.results.outcome_explanations import explain_for_owner, explain_outcome

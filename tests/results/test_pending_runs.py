@@ -4,11 +4,11 @@ from __future__ import annotations
 
 from datetime import UTC, datetime, timedelta
 
-from simian_army.core.approvals import PendingApproval, to_event_data
-from simian_army.core.clock import SystemClock
-from simian_army.core.events import EventFactory, Phase, Run
-from simian_army.core.model import Fault, Target
-from simian_army.core.waivers import Waiver
+from simian_army.core.events.approvals import PendingApproval, to_event_data
+from simian_army.core.events.event import EventFactory, Phase, Run
+from simian_army.core.model.entities import Fault, Target
+from simian_army.core.model.waivers import Waiver
+from simian_army.core.util.clock import SystemClock
 from simian_army.monitoring.notifications.message import notice_of
 from simian_army.results.pending_runs import PendingRun
 

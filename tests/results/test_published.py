@@ -7,8 +7,8 @@ from datetime import UTC, datetime, timedelta
 
 import pytest
 
-from simian_army.core.resilience.dependency_facts import Cell, DependencyFacts, RouteFacts
-from simian_army.core.resilience.model import ResilienceReport, ResilienceTest, Weakness
+from simian_army.core.model.resilience.dependency_facts import Cell, DependencyFacts, RouteFacts
+from simian_army.core.model.resilience.model import ResilienceReport, ResilienceTest, Weakness
 from simian_army.results.resilience.dependency_effects import Effects, effects_of
 from simian_army.results.resilience.published import MAX_SIZE, parse_summary, write_summary
 

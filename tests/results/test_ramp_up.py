@@ -9,9 +9,9 @@ from random import Random
 
 import pytest
 
-from simian_army.core.amounts import Amount
-from simian_army.core.events import AuditEvent, Phase
-from simian_army.core.severity import BAD, CLEAN, INCONCLUSIVE, is_bad_outcome
+from simian_army.core.events.event import AuditEvent, Phase
+from simian_army.core.events.severity import BAD, CLEAN, INCONCLUSIVE, is_bad_outcome
+from simian_army.core.util.amounts import Amount
 from simian_army.ledger.ledger import SqlLedger
 from simian_army.results.ramp_up import DecidingRuns, Exposure, RunOutcome, Stages, StageTracker, exposure, run_outcomes
 from tests.engine.fakes import NOW

@@ -3,17 +3,17 @@
 import msgspec
 import pytest
 
-from simian_army.core.conversion import convert
-from simian_army.core.events import Phase
-from simian_army.core.fault_evidence import FailedRequests, ProbeEvidence, Qualifier
-from simian_army.core.packets import PacketEvidence
-from simian_army.core.pass_criteria import PassCriteria
-from simian_army.core.payloads.faults import IntentData
-from simian_army.core.payloads.results import OutcomeData
-from simian_army.core.real_work import ErrorTimes
-from simian_army.core.reasons import Code, Reason
-from simian_army.core.retests import RetestEvidence
-from simian_army.core.values import replace
+from simian_army.core.events.event import Phase
+from simian_army.core.events.payloads.faults import IntentData
+from simian_army.core.events.payloads.results import OutcomeData
+from simian_army.core.evidence.fault_evidence import FailedRequests, ProbeEvidence, Qualifier
+from simian_army.core.evidence.packets import PacketEvidence
+from simian_army.core.evidence.pass_criteria import PassCriteria
+from simian_army.core.evidence.real_work import ErrorTimes
+from simian_army.core.evidence.retests import RetestEvidence
+from simian_army.core.model.reasons import Code, Reason
+from simian_army.core.util.conversion import convert
+from simian_army.core.util.values import replace
 from simian_army.faults.pass_criteria import POD_LOSS, latency
 from simian_army.monitoring.notifications.channel import Subscription
 from simian_army.results.failures import FailureLog

@@ -2,11 +2,11 @@
 
 import pytest
 
-from simian_army.core.causes import CauseCode
-from simian_army.core.fault_evidence import FailedRequests, Replacement, RoleChange
-from simian_army.core.pass_criteria import PassCriteria
-from simian_army.core.real_work import ErrorTimes
-from simian_army.core.values import replace
+from simian_army.core.evidence.causes import CauseCode
+from simian_army.core.evidence.fault_evidence import FailedRequests, Replacement, RoleChange
+from simian_army.core.evidence.pass_criteria import PassCriteria
+from simian_army.core.evidence.real_work import ErrorTimes
+from simian_army.core.util.values import replace
 from simian_army.faults.pass_criteria import NODE_LOSS, POD_LOSS, latency, pressure
 from simian_army.results.cause_advice import advice_for
 from simian_army.results.request_causes import describe_counted_errors, request_cause

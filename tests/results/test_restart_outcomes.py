@@ -2,12 +2,12 @@
 
 import pytest
 
-from simian_army.core.fault_evidence import FaultEvidence, WorkloadEvidence
-from simian_army.core.payloads.results import OutcomeData
-from simian_army.core.reasons import Code, Reason
-from simian_army.core.restart_problems import LastChange, RestartProblem, Symptom
-from simian_army.core.severity import BAD, INCONCLUSIVE
-from simian_army.core.values import replace
+from simian_army.core.events.payloads.results import OutcomeData
+from simian_army.core.events.severity import BAD, INCONCLUSIVE
+from simian_army.core.evidence.fault_evidence import FaultEvidence, WorkloadEvidence
+from simian_army.core.evidence.restart_problems import LastChange, RestartProblem, Symptom
+from simian_army.core.model.reasons import Code, Reason
+from simian_army.core.util.values import replace
 from simian_army.results.outcomes import outcome_data
 
 CART = "shop/Deployment/cart"

@@ -4,12 +4,12 @@ from datetime import timedelta
 
 import pytest
 
-from simian_army.core.fault_evidence import ProbeEvidence
+from simian_army.core.evidence.fault_evidence import ProbeEvidence
+from simian_army.core.evidence.pass_criteria import PassCriteria
+from simian_army.core.evidence.retests import EarlierFailure, RetestEvidence
 from simian_army.core.fault_options import FaultOptions
-from simian_army.core.kubernetes.pods import ContainerExit
-from simian_army.core.model import Fault, Target
-from simian_army.core.pass_criteria import PassCriteria
-from simian_army.core.retests import EarlierFailure, RetestEvidence
+from simian_army.core.model.entities import Fault, Target
+from simian_army.core.model.kubernetes.pods import ContainerExit
 from simian_army.faults.kubernetes.container_kill import ContainerKill
 from simian_army.faults.kubernetes.hogs import CpuHog
 from simian_army.faults.kubernetes.route_fault.route_fault import RouteFault

@@ -2,9 +2,9 @@
 
 from datetime import timedelta
 
-from simian_army.core.events import EventFactory, Phase, Run
-from simian_army.core.payloads.faults import EndData
-from simian_army.core.payloads.results import OutcomeData
+from simian_army.core.events.event import EventFactory, Phase, Run
+from simian_army.core.events.payloads.faults import EndData
+from simian_army.core.events.payloads.results import OutcomeData
 from simian_army.results.record import FaultRecord, RunRecord
 from simian_army.results.running import current_wait
 from simian_army.testing import FakeClock

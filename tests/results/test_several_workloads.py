@@ -2,7 +2,7 @@
 
 from datetime import UTC, datetime
 
-from simian_army.core.resilience.model import ResilienceReport, ResilienceTest
+from simian_army.core.model.resilience.model import ResilienceReport, ResilienceTest
 from simian_army.results.record import FaultRecord, read_record
 from simian_army.results.runs import run_result
 

@@ -2,8 +2,8 @@
 
 import pytest
 
-from simian_army.core.events import EventFactory
-from simian_army.core.pass_criteria import PassCriteria
+from simian_army.core.events.event import EventFactory
+from simian_army.core.evidence.pass_criteria import PassCriteria
 from simian_army.measuring.request_stream import RequestSource, RequestStream, Response
 from simian_army.measuring.sampling import SteadyStateRecord
 from simian_army.measuring.timeline import FaultTimeline

@@ -4,9 +4,9 @@ from random import Random
 
 import pytest
 
-from simian_army.core.fault_evidence import ProbeEvidence, SharedFailure
-from simian_army.core.packets import PacketEvidence
-from simian_army.core.pass_criteria import PassCriteria
+from simian_army.core.evidence.fault_evidence import ProbeEvidence, SharedFailure
+from simian_army.core.evidence.packets import PacketEvidence
+from simian_army.core.evidence.pass_criteria import PassCriteria
 from simian_army.faults.pass_criteria import NODE_LOSS, latency
 from simian_army.measuring.exposure import compare_requests
 from simian_army.measuring.timeline import FaultTimeline

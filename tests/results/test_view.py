@@ -9,7 +9,7 @@ from datetime import timedelta
 import pytest
 
 from simian_army.cli.audit import print_events
-from simian_army.core.events import AuditEvent, Phase
+from simian_army.core.events.event import AuditEvent, Phase
 from simian_army.features.gameday.report import read_report
 from simian_army.report import web_page
 from simian_army.report.formats import Format, render

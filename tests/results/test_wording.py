@@ -4,13 +4,13 @@ from datetime import UTC, datetime, timedelta
 
 import pytest
 
-from simian_army.core.events import AuditEvent, Phase
-from simian_army.core.fault_events import decision_rows
-from simian_army.core.model import Decision
-from simian_army.core.payloads.faults import EffectData, EndData, IntentData
-from simian_army.core.payloads.results import OutcomeData
-from simian_army.core.payloads.runs import DeniedRow, SummaryData
-from simian_army.core.reasons import Code, Reason
+from simian_army.core.events.event import AuditEvent, Phase
+from simian_army.core.events.fault_events import decision_rows
+from simian_army.core.events.payloads.faults import EffectData, EndData, IntentData
+from simian_army.core.events.payloads.results import OutcomeData
+from simian_army.core.events.payloads.runs import DeniedRow, SummaryData
+from simian_army.core.model.entities import Decision
+from simian_army.core.model.reasons import Code, Reason
 from simian_army.features.gameday.objects.messages import step_message
 from simian_army.results.game_days import halted_scopes, was_halted
 from simian_army.results.model import REFUSED

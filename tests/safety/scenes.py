@@ -6,10 +6,10 @@ from collections.abc import Mapping
 from datetime import UTC, datetime, timedelta
 from typing import Any
 
-from simian_army.core.attempts import Attempt
-from simian_army.core.events import Phase
-from simian_army.core.model import Decision, Fault, Json, Level, Target
-from simian_army.core.protocols import Scene
+from simian_army.core.events.attempts import Attempt
+from simian_army.core.events.event import Phase
+from simian_army.core.model.entities import Decision, Fault, Json, Level, Target
+from simian_army.core.plugins.protocols import Scene
 
 NOW = datetime(2026, 3, 4, 12, 0, tzinfo=UTC)
 HOUR = timedelta(hours=1)

@@ -12,9 +12,9 @@ import pytest
 
 from simian_army.app.blackouts import blackout_guard
 from simian_army.config.load import load
-from simian_army.core.clock import SystemClock
-from simian_army.core.errors import CalendarError
-from simian_army.core.model import Decision, Level, Target
+from simian_army.core.model.entities import Decision, Level, Target
+from simian_army.core.util.clock import SystemClock
+from simian_army.core.util.errors import CalendarError
 from simian_army.safety.blackout import BlackoutGuard
 from simian_army.scheduler.calendars.blackout_windows import BlackoutWindow, NamedCalendar
 from simian_army.scheduler.windows import DailyWindow, DateRange

@@ -11,11 +11,11 @@ from zoneinfo import ZoneInfo
 
 import pytest
 
-from simian_army.core.attempts import Attempt
-from simian_army.core.events import Phase
-from simian_army.core.model import Decision, Health, Target
-from simian_army.core.targets import places_of
-from simian_army.core.values import replace
+from simian_army.core.events.attempts import Attempt
+from simian_army.core.events.event import Phase
+from simian_army.core.model.entities import Decision, Health, Target
+from simian_army.core.model.targets import places_of
+from simian_army.core.util.values import replace
 from simian_army.safety.budget import BudgetGuard, Limits
 from simian_army.scheduler.working_days import Rate, WorkingDays, WorkingWeek
 from tests.safety.scenes import HOUR, NOW, WEB, allowed, attempt, denied, instance, node, pod, proxy, scene

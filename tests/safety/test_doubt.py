@@ -8,11 +8,11 @@ from zoneinfo import ZoneInfo
 import pytest
 
 from simian_army import Halt, PlatformError, Refused
-from simian_army.core.callers import Caller, KnownCallers
-from simian_army.core.model import Level
-from simian_army.core.reasons import Code
-from simian_army.core.targets import LABELS_LATER, ObjectReference
-from simian_army.core.values import replace
+from simian_army.core.model.callers import Caller, KnownCallers
+from simian_army.core.model.entities import Level
+from simian_army.core.model.reasons import Code
+from simian_army.core.model.targets import LABELS_LATER, ObjectReference
+from simian_army.core.util.values import replace
 from simian_army.safety.callers import CallersGuard
 from simian_army.safety.conformity import ConformityGuard, RuleChecker
 from simian_army.safety.halt import HaltGuard

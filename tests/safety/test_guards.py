@@ -12,12 +12,12 @@ from typing import Any
 
 import pytest
 
-from simian_army.core.attempts import Attempt, StoppedGroup
-from simian_army.core.by_hand import ByHandLimits
-from simian_army.core.events import Phase
-from simian_army.core.model import ClockReading, Fix, Halt, Identity, Level, Target
-from simian_army.core.targets import annotation_key
-from simian_army.core.text import MAX_LENGTH
+from simian_army.core.events.attempts import Attempt, StoppedGroup
+from simian_army.core.events.event import Phase
+from simian_army.core.model.entities import ClockReading, Fix, Halt, Identity, Level, Target
+from simian_army.core.model.targets import annotation_key
+from simian_army.core.plugins.by_hand import ByHandLimits
+from simian_army.core.util.text import MAX_LENGTH
 from simian_army.safety.by_hand import ByHandGuard
 from simian_army.safety.controlled import ControlledGuard
 from simian_army.safety.halt import HaltGuard

@@ -7,8 +7,8 @@ from dataclasses import replace
 
 import pytest
 
-from simian_army.core.model import Decision, Fix, Level, Target
-from simian_army.core.targets import SWEPT, annotation_key
+from simian_army.core.model.entities import Decision, Fix, Level, Target
+from simian_army.core.model.targets import SWEPT, annotation_key
 from simian_army.safety.blast_radius import ALL_OPT_IN, BlastRadiusGuard
 from simian_army.safety.opt_in import ForeignLabel, OptInGuard, consent
 from tests.safety.scenes import allowed, denied, instance, node, pod, proxy, scene

@@ -6,7 +6,7 @@ from pathlib import Path
 
 import pytest
 
-from simian_army.core.model import Level, Target
+from simian_army.core.model.entities import Level, Target
 from simian_army.safety.myself import ASK_AGAIN, MyselfGuard, OwnTask
 from simian_army.testing import FakeClock
 from tests.safety.scenes import NOW, allowed, denied, instance, scene

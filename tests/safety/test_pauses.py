@@ -4,9 +4,9 @@ from datetime import UTC, timedelta
 
 import pytest
 
-from simian_army.core.attempts import Pause, SpentRate
-from simian_army.core.events import Phase
-from simian_army.core.values import replace
+from simian_army.core.events.attempts import Pause, SpentRate
+from simian_army.core.events.event import Phase
+from simian_army.core.util.values import replace
 from simian_army.safety.budget import BudgetGuard, Limits
 from simian_army.scheduler.working_days import WorkingWeek
 from tests.safety.scenes import NOW, WEB, attempt, denied, pod, scene

@@ -7,9 +7,9 @@ from typing import Any
 
 import pytest
 
-from simian_army.core.errors import PlatformError
-from simian_army.core.model import Target
-from simian_army.core.ports.kubernetes import PolicyViolation
+from simian_army.core.model.entities import Target
+from simian_army.core.plugins.ports.kubernetes import PolicyViolation
+from simian_army.core.util.errors import PlatformError
 from simian_army.safety.policies import PoliciesGuard
 from tests.safety.scenes import allowed, denied, instance, pod, scene
 

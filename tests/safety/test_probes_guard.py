@@ -5,7 +5,7 @@ from __future__ import annotations
 from collections.abc import Sequence
 from dataclasses import dataclass, field
 
-from simian_army.core.model import Target
+from simian_army.core.model.entities import Target
 from simian_army.engine.decisions.guards import ask_guard
 from simian_army.safety.probes.probe import ConfiguredProbe, ProbeRequest, ProbeResult
 from simian_army.safety.probes_guard import ProbesGuard

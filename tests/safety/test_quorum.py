@@ -9,13 +9,13 @@ from typing import Any
 
 import pytest
 
-from simian_army.core.amounts import Amount
-from simian_army.core.attempts import Attempt
-from simian_army.core.denial_keys import explain
-from simian_army.core.events import Phase
+from simian_army.core.events.attempts import Attempt
+from simian_army.core.events.event import Phase
 from simian_army.core.fault_options import BLAST_RADIUS, NOBODY, TARGET
-from simian_army.core.model import Decision, Fault, Floor, Health, Level
-from simian_army.core.values import replace
+from simian_army.core.model.denial_keys import explain
+from simian_army.core.model.entities import Decision, Fault, Floor, Health, Level
+from simian_army.core.util.amounts import Amount
+from simian_army.core.util.values import replace
 from simian_army.safety.quorum import QuorumGuard, SparedMembers
 from tests.safety.scenes import HOUR, WEB, allowed, attempt, denied, instance, node, pod, scene
 

@@ -4,11 +4,11 @@ from datetime import UTC, datetime
 
 import pytest
 
-from simian_army.core.attempts import Attempt
-from simian_army.core.events import Phase
-from simian_army.core.model import Fault
-from simian_army.core.protocols import Scene
-from simian_army.core.targets import group_as_target
+from simian_army.core.events.attempts import Attempt
+from simian_army.core.events.event import Phase
+from simian_army.core.model.entities import Fault
+from simian_army.core.model.targets import group_as_target
+from simian_army.core.plugins.protocols import Scene
 from simian_army.safety.budget import BudgetGuard, Limits
 from simian_army.scheduler.working_days import WorkingWeek
 

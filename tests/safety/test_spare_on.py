@@ -8,10 +8,10 @@ from zoneinfo import ZoneInfo
 
 import pytest
 
-from simian_army.core.callers import Caller, KnownCallers
-from simian_army.core.model import Level, Target
-from simian_army.core.spare import SPARE_ON
-from simian_army.core.targets import ObjectReference, annotation_key
+from simian_army.core.model.callers import Caller, KnownCallers
+from simian_army.core.model.entities import Level, Target
+from simian_army.core.model.spared_days import SPARE_ON
+from simian_army.core.model.targets import ObjectReference, annotation_key
 from simian_army.safety.callers import CallersGuard
 from simian_army.safety.opt_in import consent
 from simian_army.safety.spare_on import SpareOnGuard

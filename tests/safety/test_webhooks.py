@@ -5,9 +5,9 @@ from __future__ import annotations
 from collections.abc import Mapping, Sequence
 from dataclasses import dataclass, field, replace
 
-from simian_army.core.errors import Forbidden, PlatformError
-from simian_army.core.model import Decision, Level, Target
-from simian_army.core.ports.kubernetes import ExtensionService
+from simian_army.core.model.entities import Decision, Level, Target
+from simian_army.core.plugins.ports.kubernetes import ExtensionService
+from simian_army.core.util.errors import Forbidden, PlatformError
 from simian_army.safety.webhooks import WebhooksGuard
 from tests.safety.scenes import allowed, denied, instance, node, pod, proxy, scene
 

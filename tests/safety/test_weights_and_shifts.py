@@ -4,12 +4,12 @@ from zoneinfo import ZoneInfo
 
 import pytest
 
-from simian_army.core.amounts import Amount
-from simian_army.core.events import Phase
+from simian_army.core.events.event import Phase
 from simian_army.core.fault_options import BLAST_RADIUS, NOBODY, TARGET
-from simian_army.core.membership import Membership
-from simian_army.core.model import Health
-from simian_army.core.values import replace
+from simian_army.core.model.entities import Health
+from simian_army.core.model.membership import Membership
+from simian_army.core.util.amounts import Amount
+from simian_army.core.util.values import replace
 from simian_army.safety.budget import BudgetGuard, Limits
 from simian_army.safety.quorum import QuorumGuard
 from simian_army.scheduler.working_days import WorkingWeek

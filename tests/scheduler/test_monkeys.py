@@ -6,7 +6,7 @@ from zoneinfo import ZoneInfo
 
 import pytest
 
-from simian_army.core.errors import UsageError
+from simian_army.core.util.errors import UsageError
 from simian_army.scheduler.monkeys import Monkeys
 
 

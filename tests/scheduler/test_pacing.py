@@ -10,10 +10,10 @@ from zoneinfo import ZoneInfo
 
 import pytest
 
-from simian_army.core.errors import CalendarError
-from simian_army.core.events import Run
-from simian_army.core.model import Pace
-from simian_army.core.values import replace
+from simian_army.core.events.event import Run
+from simian_army.core.model.entities import Pace
+from simian_army.core.util.errors import CalendarError
+from simian_army.core.util.values import replace
 from simian_army.scheduler.cron import Cron
 from simian_army.scheduler.fire_times import CronSchedule, IntervalSchedule, Schedule, fires_on
 from simian_army.scheduler.pacing import Pacing

@@ -12,7 +12,7 @@ from zoneinfo import ZoneInfo
 import pytest
 import time_machine
 
-from simian_army.core.clock import SystemClock
+from simian_army.core.util.clock import SystemClock
 from simian_army.scheduler.fire_times import IntervalSchedule, upcoming
 from simian_army.scheduler.trigger import SOON, Callbacks, FireTimes, MonkeyScheduler
 from tools.cluster.waiting import until

@@ -9,7 +9,7 @@ import pytest
 from hypothesis import given
 from hypothesis import strategies as st
 
-from simian_army.core.errors import CalendarError
+from simian_army.core.util.errors import CalendarError
 from simian_army.scheduler.working_days import Gap, WholeDays, WorkingDays, WorkingWeek
 
 DAY = timedelta(days=1)

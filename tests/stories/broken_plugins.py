@@ -7,9 +7,9 @@ import threading
 from typing import Any
 
 from simian_army import annotation_key
-from simian_army.core.model import Decision
-from simian_army.core.protocols import Scene
-from simian_army.core.values import replace
+from simian_army.core.model.entities import Decision
+from simian_army.core.plugins.protocols import Scene
+from simian_army.core.util.values import replace
 from simian_army.faults.kubernetes.pod_delete import PodDelete
 from simian_army.faults.kubernetes.pod_evict import PodEvict
 from simian_army.monkeys.chaos import ChaosMonkey

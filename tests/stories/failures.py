@@ -10,14 +10,14 @@ from datetime import timedelta
 from pathlib import Path
 
 from simian_army.app.build import App
-from simian_army.core.causes import CauseCode, FailureCause
-from simian_army.core.events import Phase, Run
-from simian_army.core.fault_events import intent_data
-from simian_army.core.fault_evidence import FaultEvidence, ProbeEvidence, WorkloadEvidence, WorkloadResult
-from simian_army.core.kubernetes.pods import members_of
-from simian_army.core.model import Fault, Selector, Target
-from simian_army.core.payloads.faults import EffectData
-from simian_army.core.payloads.results import OutcomeData
+from simian_army.core.events.event import Phase, Run
+from simian_army.core.events.fault_events import intent_data
+from simian_army.core.events.payloads.faults import EffectData
+from simian_army.core.events.payloads.results import OutcomeData
+from simian_army.core.evidence.causes import CauseCode, FailureCause
+from simian_army.core.evidence.fault_evidence import FaultEvidence, ProbeEvidence, WorkloadEvidence, WorkloadResult
+from simian_army.core.model.entities import Fault, Selector, Target
+from simian_army.core.model.kubernetes.pods import members_of
 from simian_army.engine.revert import STUCK_AFTER
 from tests.stories.shop import (
     NOON,

@@ -17,7 +17,7 @@ import pytest
 from simian_army.agent.temporary_monkeys import monkey_for_step
 from simian_army.app.context import read_config
 from simian_army.config.gameday import load_gameday
-from simian_army.core.events import Phase
+from simian_army.core.events.event import Phase
 from simian_army.features.gameday.build import known_names
 from simian_army.features.gameday.cli.gameday import gameday
 from simian_army.features.gameday.executors import LocalExecutor

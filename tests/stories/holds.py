@@ -6,9 +6,9 @@ import math
 
 import pytest
 
-from simian_army.core.backends import Ledger
-from simian_army.core.events import HeldFault, Phase
-from simian_army.core.payloads.faults import IntentData
+from simian_army.core.events.backends import Ledger
+from simian_army.core.events.event import HeldFault, Phase
+from simian_army.core.events.payloads.faults import IntentData
 from simian_army.engine.active_faults import ActiveFaults
 from simian_army.measuring import sampling
 from simian_army.results.measurements import measurement_of

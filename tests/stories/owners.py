@@ -11,15 +11,15 @@ from simian_army.agent.agent import Agent
 from simian_army.app.agent import build_agent
 from simian_army.app.build import App
 from simian_army.app.retests import read_retest_statuses
-from simian_army.core.events import Phase, Run, with_caller_owners
-from simian_army.core.fault_events import intent_data
-from simian_army.core.fault_evidence import FaultEvidence, ProbeEvidence, WorkloadEvidence, WorkloadResult
-from simian_army.core.model import Fault
-from simian_army.core.payloads.faults import IntentData
-from simian_army.core.payloads.results import AnalysisData, OutcomeData
-from simian_army.core.retest_requests import RETEST
-from simian_army.core.retests import Retest
-from simian_army.core.targets import owners_of
+from simian_army.core.events.event import Phase, Run, with_caller_owners
+from simian_army.core.events.fault_events import intent_data
+from simian_army.core.events.payloads.faults import IntentData
+from simian_army.core.events.payloads.results import AnalysisData, OutcomeData
+from simian_army.core.evidence.fault_evidence import FaultEvidence, ProbeEvidence, WorkloadEvidence, WorkloadResult
+from simian_army.core.evidence.retests import Retest
+from simian_army.core.model.entities import Fault
+from simian_army.core.model.owner_retests import RETEST
+from simian_army.core.model.targets import owners_of
 from simian_army.results.failures import read_analyses, read_failures
 from simian_army.results.retest_requests import read_requested_retest
 from simian_army.results.retest_status import RetestStatus

@@ -2,8 +2,8 @@
 
 import pytest
 
-from simian_army.core.resilience.request_plots import Mark, Plot, RouteCounts
-from simian_army.core.values import replace
+from simian_army.core.model.resilience.request_plots import Mark, Plot, RouteCounts
+from simian_army.core.util.values import replace
 from simian_army.features.resilience.runner import Runner
 from tests.stories.resilience_results import DROPS_REQUESTS
 from tests.stories.shop import Shop

@@ -11,9 +11,9 @@ from dataclasses import dataclass, field
 
 import msgspec
 
-from simian_army.core.events import Phase
-from simian_army.core.payloads.fleet import HaltData
-from simian_army.core.values import replace
+from simian_army.core.events.event import Phase
+from simian_army.core.events.payloads.fleet import HaltData
+from simian_army.core.util.values import replace
 from simian_army.extensions import proxy_clients
 from simian_army.extensions.restarts import health
 from simian_army.extensions.restarts import workload as workload_restart

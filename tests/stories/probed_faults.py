@@ -12,8 +12,8 @@ from typing import ClassVar
 import msgspec
 
 from simian_army.cli.once import once
-from simian_army.core.backends import Ledger
-from simian_army.core.payloads.faults import EffectData
+from simian_army.core.events.backends import Ledger
+from simian_army.core.events.payloads.faults import EffectData
 from simian_army.features.gameday.cli.gameday import gameday
 from simian_army.sidecar.proxy_pod.messages import ENDING, ProxyStatus
 from simian_army.testing.injector_kubelet import INJECTOR_NAMESPACE, INJECTORS, InjectorKubelet

@@ -3,11 +3,11 @@
 from __future__ import annotations
 
 from simian_army.app.context import open_context, read_config
-from simian_army.core.events import Phase, Run
-from simian_army.core.payloads.results import ResilienceData
-from simian_army.core.resilience.model import ResilienceReport, ResilienceTest, VerifiedPatch, Weakness
-from simian_army.core.resilience.names import SHUTDOWN
-from simian_army.core.values import replace
+from simian_army.core.events.event import Phase, Run
+from simian_army.core.events.payloads.results import ResilienceData
+from simian_army.core.model.resilience.model import ResilienceReport, ResilienceTest, VerifiedPatch, Weakness
+from simian_army.core.model.resilience.names import SHUTDOWN
+from simian_army.core.util.values import replace
 from simian_army.features.resilience.runner import Runner
 from tests.stories.shop import Shop
 

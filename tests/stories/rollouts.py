@@ -10,9 +10,9 @@ from typing import Any
 from simian_army.app.agent import build_agent
 from simian_army.app.build import App
 from simian_army.cli.common.feature_tasks import feature_tasks
-from simian_army.core.clock import SystemClock
-from simian_army.core.events import Phase
-from simian_army.core.severity import is_bad_outcome
+from simian_army.core.events.event import Phase
+from simian_army.core.events.severity import is_bad_outcome
+from simian_army.core.util.clock import SystemClock
 from simian_army.embedded.kube.request import Request as ApiRequest
 from simian_army.features.immune.system import ImmuneSystem
 from tests.stories.shop import Json, Shop, events

@@ -32,11 +32,11 @@ from simian_army.app.build import App, build_app
 from simian_army.app.context import open_context, read_config
 from simian_army.app.watchdog_process import run_watchdog
 from simian_army.cli.common.feature_tasks import feature_tasks
-from simian_army.core.approvals import APPROVE
-from simian_army.core.clock import SystemClock
-from simian_army.core.errors import UsageError
-from simian_army.core.events import AuditEvent, Phase
-from simian_army.core.run_requests import is_request_note
+from simian_army.core.events.approvals import APPROVE
+from simian_army.core.events.event import AuditEvent, Phase
+from simian_army.core.events.request_notes import is_request_note
+from simian_army.core.util.clock import SystemClock
+from simian_army.core.util.errors import UsageError
 from simian_army.embedded.demo_cluster import demo_objects
 from simian_army.embedded.kube.request import Request
 from simian_army.embedded.kube.server import KubeServer

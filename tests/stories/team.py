@@ -16,8 +16,8 @@ from typing import Any
 
 from simian_army.app.context import Context, open_context, read_config
 from simian_army.config.gameday import load_gameday
-from simian_army.core.threads import in_background
-from simian_army.core.values import replace
+from simian_army.core.util.threads import in_background
+from simian_army.core.util.values import replace
 from simian_army.features.gameday.build import known_names
 from simian_army.features.gameday.control import OrderRequest, give_order, offers
 from simian_army.features.gameday.leader import DayOptions

@@ -12,11 +12,11 @@ import pytest
 from simian_army.app.agent import build_agent
 from simian_army.cli import run
 from simian_army.cli.common.feature_tasks import feature_tasks
-from simian_army.core.causes import CauseCode, FailureCause
-from simian_army.core.events import EventFactory, Phase, Run
-from simian_army.core.log import warn
-from simian_army.core.payloads.findings import FindingData
-from simian_army.core.printed_commands import Destination, thread_destination
+from simian_army.core.events.event import EventFactory, Phase, Run
+from simian_army.core.events.payloads.findings import FindingData
+from simian_army.core.evidence.causes import CauseCode, FailureCause
+from simian_army.core.util.log import warn
+from simian_army.core.util.printed_commands import Destination, thread_destination
 from simian_army.monitoring import log
 from simian_army.terminal.agent_log import AgentLog
 from simian_army.testing.fakes import FakeClock

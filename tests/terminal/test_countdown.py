@@ -9,7 +9,7 @@ from zoneinfo import ZoneInfo
 
 import pytest
 
-from simian_army.core.log import warn
+from simian_army.core.util.log import warn
 from simian_army.results.running import Wait
 from simian_army.terminal import output
 from simian_army.terminal.countdown import Countdown

@@ -13,7 +13,7 @@ from zoneinfo import ZoneInfo
 import pytest
 
 from simian_army.cli import main
-from simian_army.core import printed_commands
+from simian_army.core.util import printed_commands
 from simian_army.terminal import output
 
 REASON = "3 of 4 pods are ready, and the budget of the disruption needs all of them " * 3
@@ -122,6 +122,6 @@ def test_a_time_names_its_zone_because_one_night_has_an_hour_twice() -> None:
 
 @pytest.mark.slow
 def test_a_warning_stays_out_of_the_json_on_stdout() -> None:
-    code = "from simian_army.core.log import warn; warn('ignored', why='forged')"
+    code = "from simian_army.core.util.log import warn; warn('ignored', why='forged')"
     done = subprocess.run([sys.executable, "-c", code], capture_output=True, text=True, check=True)
     assert done.stdout == "" and "forged" in done.stderr

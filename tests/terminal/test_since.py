@@ -5,8 +5,8 @@ from zoneinfo import ZoneInfo
 
 import pytest
 
-from simian_army.core.errors import UsageError
-from simian_army.core.printed_commands import Destination, thread_destination
+from simian_army.core.util.errors import UsageError
+from simian_army.core.util.printed_commands import Destination, thread_destination
 from simian_army.terminal.options import moment_of
 from simian_army.testing.fakes import FakeClock
 

@@ -7,9 +7,9 @@ from dataclasses import replace
 from typing import Any
 
 from examples.cut.cut import LABEL, LABEL_PATH, VALUE, ServiceCut, selector_of
-from simian_army.core import marks
-from simian_army.core.errors import Refused, SimianError
-from simian_army.core.model import Evidence, Fault, Mark, Target
+from simian_army.core.model import marks
+from simian_army.core.model.entities import Evidence, Fault, Mark, Target
+from simian_army.core.util.errors import Refused, SimianError
 
 DONE = Evidence(holds=True, detail="done")
 BROKEN: list[tuple[str, Any, str]] = []

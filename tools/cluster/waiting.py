@@ -5,7 +5,7 @@ from __future__ import annotations
 import threading
 from collections.abc import Callable
 
-from simian_army.core.clock import SystemClock
+from simian_army.core.util.clock import SystemClock
 
 CLOCK = SystemClock()
 BUSY = 60.0

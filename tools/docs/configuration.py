@@ -12,8 +12,8 @@ from typing import Annotated, Any, Literal, get_args, get_origin
 from simian_army.config.key_types import PATTERNS
 from simian_army.config.model import REQUIRED, FieldInfo, SecretStr, Section, fields_of
 from simian_army.config.schema import Settings
-from simian_army.core.amounts import Amount
-from simian_army.core.plugins import documented_parameters, installed
+from simian_army.core.plugins.discovery import documented_parameters, installed
+from simian_army.core.util.amounts import Amount
 from simian_army.judge.metrics.allowance import Allowance
 from simian_army.monkeys.conformity.monkey import RULES
 from simian_army.monkeys.conformity.rule import Rule

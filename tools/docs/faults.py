@@ -8,10 +8,10 @@ from collections.abc import Iterator, Mapping, Sequence
 from typing import Any
 
 from simian_army.core.fault_options import BLAST_RADIUS, NOBODY, STAYS, FaultOptions
-from simian_army.core.params import Param, show
-from simian_army.core.plugins import Plugin
-from simian_army.core.ports.toxiproxy import PARAMS as DISTURBANCES
-from simian_army.core.resilience.names import TEST_POD
+from simian_army.core.model.params import Param, show
+from simian_army.core.model.resilience.names import TEST_POD
+from simian_army.core.plugins.discovery import Plugin
+from simian_army.core.plugins.ports.toxiproxy import PARAMS as DISTURBANCES
 from simian_army.faults.kubernetes.common.evictions import GRACE
 from simian_army.platforms.aws.zonal_shifts import SHIFTS
 from tools.built_in import built_in_faults

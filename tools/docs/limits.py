@@ -9,8 +9,8 @@ from simian_army.cli import judge
 from simian_army.config import gameday, gameday_spec, probes, yaml_text
 from simian_army.config.manifests import loader, reader
 from simian_army.console.access import LARGEST_FORM
-from simian_army.core import text
-from simian_army.core.resilience import routes
+from simian_army.core.model.resilience import routes
+from simian_army.core.util import text
 from simian_army.features.resilience.replicas.kubernetes import secret_headers
 from simian_army.features.resilience.replicas.local import env_files
 from simian_army.judge import named_comparison

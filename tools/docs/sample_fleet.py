@@ -19,10 +19,10 @@ from simian_army.actions.analyse import record_analysis
 from simian_army.actions.lead_fleet import is_open
 from simian_army.app.build import App, build_app
 from simian_army.app.context import open_context, read_config
-from simian_army.core.clock import SystemClock
-from simian_army.core.events import Phase
-from simian_army.core.payloads.results import CauseRow
-from simian_army.core.severity import is_bad_outcome
+from simian_army.core.events.event import Phase
+from simian_army.core.events.payloads.results import CauseRow
+from simian_army.core.events.severity import is_bad_outcome
+from simian_army.core.util.clock import SystemClock
 from simian_army.embedded.demo_cluster import OPT_IN
 from simian_army.embedded.kube.request import Request
 from simian_army.embedded.kube.server import KubeServer

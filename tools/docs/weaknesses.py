@@ -5,7 +5,7 @@ from __future__ import annotations
 from collections.abc import Iterator
 from typing import Any
 
-from simian_army.core.resilience.weakness_ids import SPLIT_FROM
+from simian_army.core.model.resilience.weakness_ids import SPLIT_FROM
 from simian_army.features.resilience.registry import all_checks
 from simian_army.features.resilience.verdicts.check import Check
 from tools.docs.tables import DOCS, table

@@ -6,12 +6,12 @@ from collections.abc import Callable, Mapping
 from dataclasses import dataclass, field
 from typing import Any, ClassVar
 
-from simian_army.core.backends import HaltSwitch, Ledger
-from simian_army.core.clock import Clock
-from simian_army.core.events import EventFactory
+from simian_army.core.events.backends import HaltSwitch, Ledger
+from simian_army.core.events.event import EventFactory
 from simian_army.core.fault_options import FaultKinds
-from simian_army.core.model import Evidence, Fault, Json, Mark, Selector
-from simian_army.core.protocols import FaultKind
+from simian_army.core.model.entities import Evidence, Fault, Json, Mark, Selector
+from simian_army.core.plugins.protocols import FaultKind
+from simian_army.core.util.clock import Clock
 from simian_army.engine.context import EngineContext
 from simian_army.engine.due_after import DueAfter, OptInHistory
 from simian_army.results.ramp_up import StageTracker

@@ -6,15 +6,15 @@ from collections.abc import Iterable, Iterator
 from datetime import datetime, timedelta
 from itertools import chain, islice
 
-from simian_army.core.clock import SystemClock
-from simian_army.core.events import AuditEvent, EventFactory, Phase, Run
-from simian_army.core.fault_events import decision_rows, intent_data
-from simian_army.core.model import Decision, Fault, Target
-from simian_army.core.payloads.faults import IntentData
-from simian_army.core.payloads.results import OutcomeData
-from simian_army.core.severity import CLEAN
-from simian_army.core.subjects import Subject
-from simian_army.core.values import replace
+from simian_army.core.events.event import AuditEvent, EventFactory, Phase, Run
+from simian_army.core.events.fault_events import decision_rows, intent_data
+from simian_army.core.events.payloads.faults import IntentData
+from simian_army.core.events.payloads.results import OutcomeData
+from simian_army.core.events.severity import CLEAN
+from simian_army.core.model.entities import Decision, Fault, Target
+from simian_army.core.model.tested_workloads import Subject
+from simian_army.core.util.clock import SystemClock
+from simian_army.core.util.values import replace
 from simian_army.ledger.ledger import SqlLedger
 
 PERIOD = timedelta(days=730)

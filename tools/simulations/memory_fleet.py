@@ -11,9 +11,9 @@ from pathlib import Path
 from typing import cast
 from zoneinfo import ZoneInfo
 
-from simian_army.core.events import EventFactory
-from simian_army.core.model import Evidence, Health, Identity, Mark, Selector, Target
-from simian_army.core.protocols import ConfiguredMonkey, FaultKind, Guard, Platform
+from simian_army.core.events.event import EventFactory
+from simian_army.core.model.entities import Evidence, Health, Identity, Mark, Selector, Target
+from simian_army.core.plugins.protocols import ConfiguredMonkey, FaultKind, Guard, Platform
 from simian_army.engine.context import EngineContext
 from simian_army.ledger.ledger import SqlLedger
 from simian_army.monkeys.chaos import ChaosMonkey

@@ -9,7 +9,7 @@
 {{- end }}
 {{- $fullname := include "simian-army.fullname" . }}
 {{- $name := printf "%s-%s-operators" .Release.Namespace $fullname }}
-{{- /* The plug-in and the agent recognise the policy's denials by this code; see simian_army/core/operators.py. */}}
+{{- /* The plug-in and the agent recognise the policy's denials by this code; see simian_army/core/model/restricted_operators.py. */}}
 {{- $code := "simian-army/operators-restricted" }}
 apiVersion: admissionregistration.k8s.io/v1
 kind: ValidatingAdmissionPolicy

@@ -6,8 +6,8 @@ from collections.abc import Iterator
 from typing import TYPE_CHECKING
 
 from simian_army.config.plugin_checks import fault_names
-from simian_army.core.by_hand import BY_HAND
-from simian_army.core.plugins import runs_tests
+from simian_army.core.plugins.by_hand import BY_HAND
+from simian_army.core.plugins.discovery import runs_tests
 
 if TYPE_CHECKING:
     from simian_army.config.schema import Settings

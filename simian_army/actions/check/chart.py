@@ -14,10 +14,10 @@ from simian_army.config.load import load_offline
 from simian_army.config.manifests.reader import read_manifests
 from simian_army.config.plugin_checks import check_use_offline
 from simian_army.config.yaml_text import InputFile
-from simian_army.core.errors import ConfigError, Mistake, UsageError
 from simian_army.core.fault_options import FaultKinds
-from simian_army.core.plugins import installed
-from simian_army.core.printed_commands import CHART_CONFIG
+from simian_army.core.plugins.discovery import installed
+from simian_army.core.util.errors import ConfigError, Mistake, UsageError
+from simian_army.core.util.printed_commands import CHART_CONFIG
 
 if TYPE_CHECKING:
     from simian_army.config.load import LoadedConfig

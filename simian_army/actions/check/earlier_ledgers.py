@@ -14,15 +14,15 @@ from simian_army.agent.leader.file import FileLeaseStore
 from simian_army.app.context import SQLITE, Context, local_ledger_path
 from simian_army.app.lease import uses_kubernetes_lease
 from simian_army.config.load import LoadedConfig, load_for_revert
-from simian_army.core.errors import ConfigError, LedgerError
-from simian_army.core.events import AuditEvent, Phase
-from simian_army.core.files import beside
-from simian_army.core.log import warn
-from simian_army.core.payloads.faults import IntentData
-from simian_army.core.payloads.fleet import ConfigData
-from simian_army.core.printed_commands import simian
-from simian_army.core.text import counted
-from simian_army.core.values import Value
+from simian_army.core.events.event import AuditEvent, Phase
+from simian_army.core.events.payloads.faults import IntentData
+from simian_army.core.events.payloads.fleet import ConfigData
+from simian_army.core.util.errors import ConfigError, LedgerError
+from simian_army.core.util.files import beside
+from simian_army.core.util.log import warn
+from simian_army.core.util.printed_commands import simian
+from simian_army.core.util.text import counted
+from simian_army.core.util.values import Value
 from simian_army.ledger.head import HeadFile
 from simian_army.ledger.ledger import SqlLedger
 from simian_army.recovery.watchdog.state import has_ended

@@ -8,12 +8,12 @@ from __future__ import annotations
 from collections.abc import Iterator, Mapping, Sequence
 from typing import TYPE_CHECKING
 
-from simian_army.core.denial_keys import explain
-from simian_army.core.model import Decision, Fault, Target
-from simian_army.core.protocols import ConfiguredMonkey, Scene
-from simian_army.core.targets import group_label
-from simian_army.core.text import join_first
-from simian_army.core.values import replace
+from simian_army.core.model.denial_keys import explain
+from simian_army.core.model.entities import Decision, Fault, Target
+from simian_army.core.model.targets import group_label
+from simian_army.core.plugins.protocols import ConfiguredMonkey, Scene
+from simian_army.core.util.text import join_first
+from simian_army.core.util.values import replace
 from simian_army.engine.decisions.guards import ask_guard
 from simian_army.engine.screen import OPT_IN, affects
 from simian_army.safety.myself import MyselfGuard

@@ -7,11 +7,11 @@ from collections.abc import Iterator, Mapping, Sequence
 from contextlib import suppress
 from random import Random
 
-from simian_army.core.clock import Clock
-from simian_army.core.errors import CalendarError, SimianError
-from simian_army.core.model import ASKED, Evidence, Fault
-from simian_army.core.protocols import ConfiguredMonkey, Guard, Scene
-from simian_army.core.values import replace
+from simian_army.core.model.entities import ASKED, Evidence, Fault
+from simian_army.core.plugins.protocols import ConfiguredMonkey, Guard, Scene
+from simian_army.core.util.clock import Clock
+from simian_army.core.util.errors import CalendarError, SimianError
+from simian_army.core.util.values import replace
 from simian_army.engine.check import scene_of
 from simian_army.engine.context import EngineContext
 from simian_army.engine.decisions.guards import MissingGuard, ThirdPartyGuard

@@ -5,8 +5,8 @@ from __future__ import annotations
 from typing import TYPE_CHECKING
 
 from simian_army.app.guards import configured_identities
-from simian_army.core.errors import ConfigError, Mistake, PlatformError
-from simian_army.core.log import warn
+from simian_army.core.util.errors import ConfigError, Mistake, PlatformError
+from simian_army.core.util.log import warn
 from simian_army.safety.identity import KEYS, PLACES, setting_for
 
 if TYPE_CHECKING:

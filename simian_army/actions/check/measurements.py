@@ -10,12 +10,12 @@ from msgspec import Struct, field
 
 from simian_army.app.fleet import Fleet
 from simian_army.app.real_work import Counters, KnownSeries, needs_ingresses
-from simian_army.core.errors import SimianError
-from simian_army.core.measure_options import MeasureOptions
-from simian_army.core.model import ASKED, NOTE, Evidence, Fault, Json, Selector
-from simian_army.core.plugins import runs_tests
-from simian_army.core.reasons import Code, Reason
-from simian_army.core.text import counted, join_first, quoted
+from simian_army.core.model.entities import ASKED, NOTE, Evidence, Fault, Json, Selector
+from simian_army.core.model.measure_options import MeasureOptions
+from simian_army.core.model.reasons import Code, Reason
+from simian_army.core.plugins.discovery import runs_tests
+from simian_army.core.util.errors import SimianError
+from simian_army.core.util.text import counted, join_first, quoted
 from simian_army.engine.check import allows_fault
 from simian_army.measuring.annotation_problems import find_ignored_keys, find_invalid_dependencies
 from simian_army.measuring.owner_limits import DEFAULT_TIMEOUT, TIMEOUT, TOLERANCE, limits_of_workload

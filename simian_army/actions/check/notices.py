@@ -6,10 +6,10 @@ from collections.abc import Iterator, Sequence
 from typing import TYPE_CHECKING
 
 from simian_army.app.notices import MissingNotifier, check_notifiers, subscriptions_of
-from simian_army.core.errors import ConfigError
-from simian_army.core.events import Phase
-from simian_army.core.model import NOTE, Evidence
-from simian_army.core.protocols import FIXED
+from simian_army.core.events.event import Phase
+from simian_army.core.model.entities import NOTE, Evidence
+from simian_army.core.plugins.protocols import FIXED
+from simian_army.core.util.errors import ConfigError
 from simian_army.monitoring.notifications.message import trial_notice
 
 if TYPE_CHECKING:

@@ -18,15 +18,15 @@ from simian_army.actions.check.eligibility import never_eligible, turned_off_by_
 from simian_army.actions.check.reach import groups_at_minimum, limits_on_reach, selection_too_small
 from simian_army.app.schedule_warnings import schedule_warnings
 from simian_army.config.plugin_checks import fault_names, likely_typos
-from simian_army.core.errors import CalendarError, SimianError
-from simian_army.core.grouping import group_by
-from simian_army.core.kubernetes.workload_facts import SOURCES
-from simian_army.core.model import ASKED, Evidence, Target
-from simian_army.core.patterns import Scopes, is_any_of, matches_patterns
-from simian_army.core.plugins import installed, runs_tests
-from simian_army.core.protocols import ConfiguredMonkey
-from simian_army.core.targets import OPT_OUT, OWNER, owners_of
-from simian_army.core.text import join_first, span
+from simian_army.core.model.entities import ASKED, Evidence, Target
+from simian_army.core.model.kubernetes.workload_facts import SOURCES
+from simian_army.core.model.targets import OPT_OUT, OWNER, owners_of
+from simian_army.core.plugins.discovery import installed, runs_tests
+from simian_army.core.plugins.protocols import ConfiguredMonkey
+from simian_army.core.util.errors import CalendarError, SimianError
+from simian_army.core.util.grouping import group_by
+from simian_army.core.util.patterns import Scopes, is_any_of, matches_patterns
+from simian_army.core.util.text import join_first, span
 from simian_army.engine.screen import screen_targets
 from simian_army.engine.select import pace_of
 from simian_army.monkeys.conformity import ConformityMonkey

@@ -8,11 +8,11 @@ from datetime import timedelta
 from math import ceil
 from typing import TYPE_CHECKING
 
-from simian_army.core.denial_keys import key_of
 from simian_army.core.fault_options import NOBODY
-from simian_army.core.fixes import AT_LEAST_ONE, KEEP_MIN_REPLICAS, KEEP_MIN_SIZE
-from simian_army.core.model import Fault, Health, Target
-from simian_army.core.text import counted, decimal_text, join_first
+from simian_army.core.model.denial_keys import key_of
+from simian_army.core.model.entities import Fault, Health, Target
+from simian_army.core.model.fixes import AT_LEAST_ONE, KEEP_MIN_REPLICAS, KEEP_MIN_SIZE
+from simian_army.core.util.text import counted, decimal_text, join_first
 from simian_army.engine.check import health_of_groups
 from simian_army.engine.conformity.pod_monkeys import denial_by_size
 from simian_army.safety.budget import REPLICA_KINDS
@@ -20,7 +20,7 @@ from simian_army.safety.budget import REPLICA_KINDS
 if TYPE_CHECKING:
     from simian_army.config.monkey_section import MonkeySection
     from simian_army.config.schema import Settings
-    from simian_army.core.protocols import ConfiguredMonkey
+    from simian_army.core.plugins.protocols import ConfiguredMonkey
     from simian_army.engine.context import EngineContext
 
 NAMED = 3

@@ -8,12 +8,12 @@ from datetime import timedelta
 
 from simian_army.app.context import SQLITE, Context, local_ledger_path
 from simian_army.config.load import LoadedConfig, load_for_revert
-from simian_army.core.errors import ConfigError, LedgerError
-from simian_army.core.events import AuditEvent, Phase
-from simian_army.core.fault_events import fleet_of
-from simian_army.core.model import ASKED, Evidence
-from simian_army.core.payloads.faults import IntentData
-from simian_army.core.times import TimeForm, format_time
+from simian_army.core.events.event import AuditEvent, Phase
+from simian_army.core.events.fault_events import fleet_of
+from simian_army.core.events.payloads.faults import IntentData
+from simian_army.core.model.entities import ASKED, Evidence
+from simian_army.core.util.errors import ConfigError, LedgerError
+from simian_army.core.util.times import TimeForm, format_time
 
 LOOK_BACK = timedelta(days=7)
 

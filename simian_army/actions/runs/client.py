@@ -16,15 +16,23 @@ from msgspec import Struct, field
 
 from simian_army.agent.client import POLL_INTERVAL, AgentClient, AgentWatch, no_answer
 from simian_army.agent.config_in_force import agent_for_run
-from simian_army.core.errors import AgentGone, LeaseTaken, LedgerError, PlatformError, Refused, SimianError, UsageError
-from simian_army.core.events import ENDS, AuditEvent, Phase
-from simian_army.core.ledger_outage import LedgerOutage, ledger_gone
-from simian_army.core.payloads.base import EventData
-from simian_army.core.payloads.faults import IntentData
-from simian_army.core.payloads.fleet import RequestData
-from simian_army.core.payloads.runs import SkipData
-from simian_army.core.printed_commands import simian
-from simian_army.core.run_requests import ACKNOWLEDGE, WITHDRAW, WITHDRAWABLE_UNTIL, request_note
+from simian_army.core.events.event import ENDS, AuditEvent, Phase
+from simian_army.core.events.ledger_outage import LedgerOutage, ledger_gone
+from simian_army.core.events.payloads.base import EventData
+from simian_army.core.events.payloads.faults import IntentData
+from simian_army.core.events.payloads.fleet import RequestData
+from simian_army.core.events.payloads.runs import SkipData
+from simian_army.core.events.request_notes import ACKNOWLEDGE, WITHDRAW, WITHDRAWABLE_UNTIL, request_note
+from simian_army.core.util.errors import (
+    AgentGone,
+    LeaseTaken,
+    LedgerError,
+    PlatformError,
+    Refused,
+    SimianError,
+    UsageError,
+)
+from simian_army.core.util.printed_commands import simian
 
 if TYPE_CHECKING:
     from simian_army.actions.runs.request import RunRequest

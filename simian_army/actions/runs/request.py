@@ -7,13 +7,13 @@ from typing import TYPE_CHECKING
 
 from simian_army.agent.client import INJECT, ONCE, TEST
 from simian_army.agent.once_options import for_one_fault, with_shorter_hold
-from simian_army.core.payloads.fleet import RequestData
-from simian_army.core.values import Value, replace
+from simian_army.core.events.payloads.fleet import RequestData
+from simian_army.core.util.values import Value, replace
 
 if TYPE_CHECKING:
     from simian_army.agent.fault_request import FaultRequest
     from simian_army.app.fleet import Fleet
-    from simian_army.core.protocols import ConfiguredMonkey
+    from simian_army.core.plugins.protocols import ConfiguredMonkey
 
 
 class RunRequest(Value):

@@ -16,12 +16,12 @@ from simian_army.agent.approvals import POLL_INTERVAL as APPROVALS_INTERVAL
 from simian_army.agent.client import POLL_INTERVAL, AgentClient, AgentWatch
 from simian_army.app.build import App, build_app
 from simian_army.app.context import Context
-from simian_army.core.approvals import deny_pending
-from simian_army.core.errors import LedgerError, PlatformError
-from simian_army.core.events import AuditEvent
-from simian_army.core.ledger_outage import LedgerOutage, ledger_gone
-from simian_army.core.payloads.fleet import RequestData
-from simian_army.core.threads import PeriodicTask
+from simian_army.core.events.approvals import deny_pending
+from simian_army.core.events.event import AuditEvent
+from simian_army.core.events.ledger_outage import LedgerOutage, ledger_gone
+from simian_army.core.events.payloads.fleet import RequestData
+from simian_army.core.util.errors import LedgerError, PlatformError
+from simian_army.core.util.threads import PeriodicTask
 from simian_army.results.record import RunRecord, read_record
 
 

@@ -12,8 +12,8 @@ from typing import IO, Any
 
 from msgspec import Struct
 
-from simian_army.core.clock import Clock
-from simian_army.core.errors import LedgerError
+from simian_army.core.util.clock import Clock
+from simian_army.core.util.errors import LedgerError
 
 # The number of attempts to lock the file, and the delay between attempts in seconds.
 TRIES = 5

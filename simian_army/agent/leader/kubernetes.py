@@ -12,9 +12,9 @@ from typing import TYPE_CHECKING, Any
 
 from msgspec import Struct
 
-from simian_army.core.clock import Clock
-from simian_army.core.errors import Conflict, Gone
-from simian_army.core.model import Json
+from simian_army.core.model.entities import Json
+from simian_army.core.util.clock import Clock
+from simian_army.core.util.errors import Conflict, Gone
 
 if TYPE_CHECKING:
     from simian_army.platforms.kubernetes.own_objects import OwnLease

@@ -16,8 +16,8 @@ from typing import Any, Protocol
 
 from msgspec import Struct, field
 
-from simian_army.core.clock import Clock
-from simian_army.core.errors import NotLeader, SimianError
+from simian_army.core.util.clock import Clock
+from simian_army.core.util.errors import NotLeader, SimianError
 
 RETRY_AFTER = 0.25
 """Seconds between attempts to acquire a lease whose holder may have died."""

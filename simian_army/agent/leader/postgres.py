@@ -15,9 +15,9 @@ from typing import Any
 
 import psycopg
 
-from simian_army.core.clock import Clock
-from simian_army.core.errors import LedgerError
-from simian_army.core.log import mask_secrets
+from simian_army.core.util.clock import Clock
+from simian_army.core.util.errors import LedgerError
+from simian_army.core.util.log import mask_secrets
 from simian_army.ledger.postgres import WRITABLE, connect_options, has_no_input, secrets_in
 from simian_army.ledger.postgres_tls import connect_with_intermediate_cas
 from simian_army.ledger.url import parse_url

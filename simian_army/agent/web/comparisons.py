@@ -24,13 +24,13 @@ from starlette.routing import Route
 
 from simian_army.agent.web.analyses import Analyses, Analysis
 from simian_army.agent.web.server import has_secret, json_response, read_body, require_token
-from simian_army.core.conversion import create_decoder
-from simian_army.core.durations import parse_duration
-from simian_army.core.errors import LedgerError, UsageError
-from simian_army.core.log import warn
-from simian_army.core.text import quoted, suggest_or_list
-from simian_army.core.threads import in_background
-from simian_army.core.values import replace
+from simian_army.core.util.conversion import create_decoder
+from simian_army.core.util.durations import parse_duration
+from simian_army.core.util.errors import LedgerError, UsageError
+from simian_army.core.util.log import warn
+from simian_army.core.util.text import quoted, suggest_or_list
+from simian_army.core.util.threads import in_background
+from simian_army.core.util.values import replace
 from simian_army.judge.metrics.releases import Releases
 from simian_army.judge.model import Verdict
 from simian_army.judge.named_comparison import ComparisonRequest, NamedComparison, nothing_compared

@@ -19,7 +19,7 @@ from starlette.responses import PlainTextResponse, Response
 from starlette.types import Receive, Scope, Send
 
 from simian_army.agent.web.server import Limits, require_token, serving_on
-from simian_army.core.threads import in_background
+from simian_army.core.util.threads import in_background
 from simian_army.monitoring.health import Reply
 
 LIMITS = Limits(connections=32, seconds=6.0)

@@ -25,8 +25,8 @@ from starlette.routing import BaseRoute
 from starlette.types import ASGIApp, Message, Receive, Scope, Send
 from uvicorn.protocols.http.h11_impl import H11Protocol
 
-from simian_army.core.listening import listen_at
-from simian_army.core.values import Value
+from simian_army.core.util.listening import listen_at
+from simian_army.core.util.values import Value
 
 MAX_CONNECTIONS = 128
 """The connection limit. When it is exceeded, the client with the most connections loses its oldest one."""

@@ -9,9 +9,9 @@ from threading import Lock
 from msgspec import Struct, field
 
 from simian_army.app.context import Context
-from simian_army.core.model import Target
-from simian_army.core.ports.kubernetes import KubernetesResiliencePort
-from simian_army.core.resilience.overlaps import Footprint
+from simian_army.core.model.entities import Target
+from simian_army.core.model.resilience.overlaps import Footprint
+from simian_army.core.plugins.ports.kubernetes import KubernetesResiliencePort
 from simian_army.platforms.kubernetes.footprint import read_footprint
 from simian_army.results.latest_results import read_test_results
 

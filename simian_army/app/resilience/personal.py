@@ -20,10 +20,10 @@ from simian_army.app.context import read_config
 from simian_army.config.load import LoadedConfig, load
 from simian_army.config.resilience.personal import FLEET_NAMESPACE
 from simian_army.config.yaml_text import documents, read_keys
-from simian_army.core.clock import SystemClock
-from simian_army.core.errors import ConfigError, Forbidden, Refused, UsageError
-from simian_army.core.files import lock_file, replace_file
-from simian_army.core.values import Value
+from simian_army.core.util.clock import SystemClock
+from simian_army.core.util.errors import ConfigError, Forbidden, Refused, UsageError
+from simian_army.core.util.files import lock_file, replace_file
+from simian_army.core.util.values import Value
 from simian_army.platforms.kubernetes.halts import HaltAnnotations
 from simian_army.platforms.kubernetes.settings import IN_CLUSTER, KUBE_SYSTEM, ClusterSettings
 

@@ -6,10 +6,10 @@ from collections.abc import Callable, Mapping
 from datetime import date
 
 from simian_army.app.cluster import kubernetes_of
-from simian_army.core.errors import LedgerError, SimianError
-from simian_army.core.protocols import Platform
-from simian_army.core.threads import in_background
-from simian_army.core.values import replace
+from simian_army.core.plugins.protocols import Platform
+from simian_army.core.util.errors import LedgerError, SimianError
+from simian_army.core.util.threads import in_background
+from simian_army.core.util.values import replace
 from simian_army.ledger.ledger import SqlLedger
 from simian_army.results.readiness import Readiness, read_weak_workloads
 from simian_army.results.resilience.history import WorkloadTests

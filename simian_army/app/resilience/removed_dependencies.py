@@ -11,11 +11,11 @@ from collections.abc import Collection, Iterator, Mapping, Sequence
 from contextlib import suppress
 from typing import TYPE_CHECKING
 
-from simian_army.core.errors import Forbidden, PlatformError
-from simian_army.core.grouping import group_by
-from simian_army.core.model import Json, Selector, Target
-from simian_army.core.subjects import REVISION
-from simian_army.core.values import Value
+from simian_army.core.model.entities import Json, Selector, Target
+from simian_army.core.model.tested_workloads import REVISION
+from simian_army.core.util.errors import Forbidden, PlatformError
+from simian_army.core.util.grouping import group_by
+from simian_army.core.util.values import Value
 from simian_army.platforms.kubernetes.declared_dependencies import declared_dependencies
 from simian_army.platforms.kubernetes.facts import ANNOTATIONS, at
 from simian_army.platforms.kubernetes.kinds import SERVICE

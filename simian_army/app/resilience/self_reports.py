@@ -8,11 +8,11 @@ from datetime import datetime
 from typing import TYPE_CHECKING
 
 from simian_army.app.cluster import kubernetes_of
-from simian_army.core.errors import Forbidden
-from simian_army.core.model import Json, Selector, Target
-from simian_army.core.protocols import Platform
-from simian_army.core.subjects import REVISION
-from simian_army.core.values import replace
+from simian_army.core.model.entities import Json, Selector, Target
+from simian_army.core.model.tested_workloads import REVISION
+from simian_army.core.plugins.protocols import Platform
+from simian_army.core.util.errors import Forbidden
+from simian_army.core.util.values import replace
 from simian_army.engine.context import EngineContext
 from simian_army.monkeys.resilience.exemptions import exempt_weaknesses
 from simian_army.platforms.kubernetes.facts import ANNOTATIONS

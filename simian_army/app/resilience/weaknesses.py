@@ -12,11 +12,11 @@ from functools import partial
 from typing import TYPE_CHECKING, cast
 
 from simian_army.app.resilience.removed_dependencies import RemovedDependencies
-from simian_army.core.model import Finding, Selector, Target
-from simian_army.core.protocols import Platform
-from simian_army.core.resilience.names import RESILIENCE
-from simian_army.core.subjects import REVISION
-from simian_army.core.times import TimeForm, format_time
+from simian_army.core.model.entities import Finding, Selector, Target
+from simian_army.core.model.resilience.names import RESILIENCE
+from simian_army.core.model.tested_workloads import REVISION
+from simian_army.core.plugins.protocols import Platform
+from simian_army.core.util.times import TimeForm, format_time
 from simian_army.engine.context import CheckContext
 from simian_army.monkeys.conformity.exemptions import ANNOTATIONS
 from simian_army.monkeys.resilience.exemptions import with_exemptions

@@ -15,9 +15,9 @@ from simian_army.app.blackouts import blackout_guard
 from simian_army.app.context import Context
 from simian_army.app.current_blackout import CurrentBlackout, read_blackout
 from simian_army.app.monkeys import next_runs
-from simian_army.core.grouping import group_by
-from simian_army.core.text import join_first
-from simian_army.core.values import Value
+from simian_army.core.util.grouping import group_by
+from simian_army.core.util.text import join_first
+from simian_army.core.util.values import Value
 from simian_army.results.fleet_summary import FleetSummary
 from simian_army.results.game_day_progress import FOR_RESUME, FOR_TIME
 from simian_army.terminal import output

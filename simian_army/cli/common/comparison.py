@@ -6,7 +6,7 @@ from shlex import quote
 
 import msgspec
 
-from simian_army.core.text import printable
+from simian_army.core.util.text import printable
 from simian_army.judge.losses.totals import Loss, Losses
 from simian_army.judge.model import Metric
 from simian_army.judge.two_releases import Compared, Row, worst_first

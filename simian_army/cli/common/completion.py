@@ -10,8 +10,8 @@ from typing import Annotated
 
 import typer
 
-from simian_army.core.errors import SimianError
-from simian_army.core.plugins import KINDS, installed
+from simian_army.core.plugins.discovery import KINDS, installed
+from simian_army.core.util.errors import SimianError
 from simian_army.terminal.options import DEFAULT_CONFIG
 
 

@@ -9,8 +9,8 @@ from functools import partial
 from pathlib import Path
 from typing import Any
 
-from simian_army.core.errors import UsageError
-from simian_army.core.printed_commands import Destination, set_destination
+from simian_army.core.util.errors import UsageError
+from simian_army.core.util.printed_commands import Destination, set_destination
 
 FOR_SEVERAL_FLEETS = ("status", "halt", "resume", "revert", "coverage")
 """The commands that accept more than one configuration file."""

@@ -5,10 +5,10 @@ from __future__ import annotations
 from collections import defaultdict
 from collections.abc import Mapping, Sequence
 
-from simian_army.core.attempts import Pause
-from simian_army.core.denial_keys import explain, key_of
-from simian_army.core.model import Decision
-from simian_army.core.printed_commands import simian
+from simian_army.core.events.attempts import Pause
+from simian_army.core.model.denial_keys import explain, key_of
+from simian_army.core.model.entities import Decision
+from simian_army.core.util.printed_commands import simian
 from simian_army.engine.screen import OPT_IN
 from simian_army.forecast.selection_checks import PaceCheck
 from simian_army.results.phrases import short_names, workload_names

@@ -3,8 +3,8 @@
 from __future__ import annotations
 
 from simian_army.config.schema import Settings
-from simian_army.core.plugins import CONFORMITY
-from simian_army.core.text import join_first
+from simian_army.core.plugins.discovery import CONFORMITY
+from simian_army.core.util.text import join_first
 
 NAMED = 5
 

@@ -4,7 +4,7 @@ from __future__ import annotations
 
 import re
 
-from simian_army.core.printed_commands import SHELL_COMMANDS
+from simian_army.core.util.printed_commands import SHELL_COMMANDS
 from simian_army.results.phrases import workload_names
 
 _WORKLOAD = re.compile(r"(?<![\w/:.-])[a-z0-9-]+/[A-Z][A-Za-z]+/[\w.-]*\w")

@@ -9,10 +9,10 @@ from msgspec import to_builtins
 
 from simian_army.app.fleet import Fleet
 from simian_army.app.resilience.self_reports import find_self_reports
-from simian_army.core.errors import PlatformError
-from simian_army.core.model import Json, Target
-from simian_army.core.targets import NamedScope
-from simian_army.core.values import Value
+from simian_army.core.model.entities import Json, Target
+from simian_army.core.model.targets import NamedScope
+from simian_army.core.util.errors import PlatformError
+from simian_army.core.util.values import Value
 from simian_army.platforms.kubernetes.kinds import PLATFORM
 from simian_army.results.resilience.self_reports import CAVEAT, TITLE, SelfReport
 from simian_army.terminal import output

@@ -6,7 +6,7 @@ import json
 import shlex
 from string import Template
 
-from simian_army.core.values import Value
+from simian_army.core.util.values import Value
 from simian_army.platforms.kubernetes.settings import IN_CLUSTER
 
 COMMENT_COLUMN = 26

@@ -8,11 +8,11 @@ from datetime import datetime, tzinfo
 from textwrap import shorten
 
 from simian_army.cli.common.names import with_short_names
-from simian_army.core.grouping import group_by
-from simian_army.core.printed_commands import simian
-from simian_army.core.text import join_first, tally
-from simian_army.core.times import TimeForm, fleet_zone, format_time
-from simian_army.core.values import replace
+from simian_army.core.util.grouping import group_by
+from simian_army.core.util.printed_commands import simian
+from simian_army.core.util.text import join_first, tally
+from simian_army.core.util.times import TimeForm, fleet_zone, format_time
+from simian_army.core.util.values import replace
 from simian_army.results.denials import brief_denial_text
 from simian_army.results.explanation import Explanation
 from simian_army.results.fleet_summary import ALARMING, FailureRow, FleetSummary, Hold

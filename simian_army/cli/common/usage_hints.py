@@ -8,7 +8,7 @@ from typing import Any
 
 import typer
 
-from simian_army.core.text import printable
+from simian_army.core.util.text import printable
 
 ParserError: Any = typer.BadParameter.__base__  # click's UsageError, which Typer does not export
 
@@ -79,7 +79,7 @@ def _spell_setting(
 
 def _params_of(words: Sequence[str]) -> Collection[str]:
     """Return the parameters of the first fault that the command line names."""
-    from simian_army.core.plugins import installed
+    from simian_army.core.plugins.discovery import installed
 
     faults = installed("fault")
     return next((faults[word].options.params for word in words if word in faults), ())

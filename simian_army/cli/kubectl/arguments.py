@@ -12,9 +12,9 @@ import typer
 
 from simian_army.cli.commands import app
 from simian_army.cli.common.usage_hints import ParserError, explain_parser_error
-from simian_army.core.errors import UsageError
-from simian_army.core.printed_commands import CONTEXT, LOCAL_COMMANDS, PLUGIN
-from simian_army.core.values import replace
+from simian_army.core.util.errors import UsageError
+from simian_army.core.util.printed_commands import CONTEXT, LOCAL_COMMANDS, PLUGIN
+from simian_army.core.util.values import replace
 from simian_army.terminal.kubectl.flags import BOOLEAN_FLAGS, VALUE_FLAGS
 from simian_army.terminal.kubectl.invocation import FleetCommand, Invocation
 from simian_army.terminal.personal import without_credentials

@@ -30,10 +30,10 @@ from simian_army.cli.kubectl.protocol import (
     check_protocols,
 )
 from simian_army.config.yaml_text import read_input
-from simian_army.core.errors import AgentGone, PlatformError, UsageError
-from simian_army.core.operators import OPERATOR_OPTION, POLICY_DENIAL, TICKET_COMMAND
-from simian_army.core.threads import on_stop_signals, start_thread
-from simian_army.core.versions import PROTOCOL
+from simian_army.core.model.protocol_version import PROTOCOL
+from simian_army.core.model.restricted_operators import OPERATOR_OPTION, POLICY_DENIAL, TICKET_COMMAND
+from simian_army.core.util.errors import AgentGone, PlatformError, UsageError
+from simian_army.core.util.threads import on_stop_signals, start_thread
 from simian_army.terminal import output
 from simian_army.terminal.keyboard import has_keyboard
 from simian_army.terminal.kubectl.cluster import Cluster, exec_command

@@ -12,10 +12,10 @@ from urllib.parse import urlencode
 from simian_army.cli.console import open_in_browser
 from simian_army.cli.kubectl.client import run_in_agent
 from simian_army.console.secret import SECRET
-from simian_army.core.errors import PlatformError, SimianError, UsageError
-from simian_army.core.operators import SECRET_COMMAND, TICKET_COMMAND
-from simian_army.core.text import whole_number
-from simian_army.core.threads import start_thread, stop_on_signals
+from simian_army.core.model.restricted_operators import SECRET_COMMAND, TICKET_COMMAND
+from simian_army.core.util.errors import PlatformError, SimianError, UsageError
+from simian_army.core.util.text import whole_number
+from simian_army.core.util.threads import start_thread, stop_on_signals
 from simian_army.terminal import output
 from simian_army.terminal.kubectl.cluster import REQUEST_TIMEOUT, Cluster
 from simian_army.terminal.kubectl.invocation import FleetCommand

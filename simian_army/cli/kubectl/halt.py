@@ -5,7 +5,7 @@ from __future__ import annotations
 from contextlib import suppress
 
 from simian_army.config.halt import HALT_CONFIGMAP
-from simian_army.core.errors import PlatformError
+from simian_army.core.util.errors import PlatformError
 from simian_army.terminal import output
 from simian_army.terminal.kubectl.cluster import Cluster, printed
 from simian_army.terminal.kubectl.invocation import FleetCommand

@@ -12,10 +12,10 @@ from simian_army.cli.commands import COMMANDS, app
 from simian_army.cli.kubectl.arguments import STARTED_BY_CHART, parse_command, parse_invocation
 from simian_army.cli.kubectl.client import read_files, run_in_agent
 from simian_army.cli.kubectl.halt import halt_without_agent
-from simian_army.core.clock import SystemClock
-from simian_army.core.errors import Forbidden, SimianError, UsageError
-from simian_army.core.printed_commands import FLEET_NAMESPACE, LOCAL_COMMANDS, PLUGIN
-from simian_army.core.remote_user import HALT_NOT_STORED
+from simian_army.core.util.clock import SystemClock
+from simian_army.core.util.errors import Forbidden, SimianError, UsageError
+from simian_army.core.util.printed_commands import FLEET_NAMESPACE, LOCAL_COMMANDS, PLUGIN
+from simian_army.core.util.remote_user import HALT_NOT_STORED
 from simian_army.terminal import output
 from simian_army.terminal.kubectl.cluster import Cluster, printed
 from simian_army.terminal.kubectl.invocation import FleetCommand

@@ -4,7 +4,8 @@
 the plug-in uses no TTY, and sends files, typed text, Ctrl-C and a heartbeat over standard input.
 
 The pod sends ``Hello``, the plug-in responds with ``Start``, and ``Exit`` ends the session. The two sides may be of
-different releases, so new fields need defaults, and both sides compare their protocol numbers (``core/versions.py``).
+different releases, so new fields need defaults, and both sides compare their protocol numbers
+(``core/model/protocol_version.py``).
 """
 
 from __future__ import annotations
@@ -19,9 +20,9 @@ from contextlib import suppress
 import msgspec
 from msgspec import Struct
 
-from simian_army.core.conversion import create_decoder
-from simian_army.core.errors import UsageError
-from simian_army.core.versions import PLUGIN, describe_mismatch
+from simian_army.core.model.protocol_version import PLUGIN, describe_mismatch
+from simian_army.core.util.conversion import create_decoder
+from simian_army.core.util.errors import UsageError
 
 SILENCE_LIMIT = 15.0
 """Seconds without a message after which a connection is lost. This limits how long a game day runs unattended."""

@@ -4,8 +4,8 @@ from __future__ import annotations
 
 from simian_army.actions.allowlist import require_allowed
 from simian_army.cli.commands import app
-from simian_army.core.operators import TICKET_COMMAND
-from simian_army.core.remote_user import RemoteUser, set_remote_user
+from simian_army.core.model.restricted_operators import TICKET_COMMAND
+from simian_army.core.util.remote_user import RemoteUser, set_remote_user
 from simian_army.platforms.kubernetes.operator_policy import find_policy_problem
 from simian_army.terminal import output
 
@@ -33,7 +33,7 @@ def _print_ticket() -> None:
     from simian_army.app.actors import verified_name
     from simian_army.app.context import fleet_key, read_config_for_revert
     from simian_army.console.tickets import issue_ticket
-    from simian_army.core.clock import SystemClock
+    from simian_army.core.util.clock import SystemClock
     from simian_army.terminal.options import DEFAULT_CONFIG
 
     loaded, _ = read_config_for_revert(DEFAULT_CONFIG)

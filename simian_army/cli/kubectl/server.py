@@ -31,12 +31,12 @@ from simian_army.cli.kubectl.protocol import (
     check_protocols,
 )
 from simian_army.cli.kubectl.session_slots import slot_kind, take_slot
-from simian_army.core.clock import SystemClock
-from simian_army.core.errors import UsageError
-from simian_army.core.operators import SECRET_COMMAND
-from simian_army.core.remote_user import RemoteUser, set_remote_user
-from simian_army.core.threads import start_thread
-from simian_army.core.versions import PROTOCOL
+from simian_army.core.model.protocol_version import PROTOCOL
+from simian_army.core.model.restricted_operators import SECRET_COMMAND
+from simian_army.core.util.clock import SystemClock
+from simian_army.core.util.errors import UsageError
+from simian_army.core.util.remote_user import RemoteUser, set_remote_user
+from simian_army.core.util.threads import start_thread
 
 if TYPE_CHECKING:
     from _typeshed import ReadableBuffer

@@ -16,9 +16,9 @@ from itertools import pairwise
 from pathlib import Path
 from typing import Literal
 
-from simian_army.core.clock import Clock
-from simian_army.core.errors import Refused
-from simian_army.core.operators import SECRET_COMMAND
+from simian_army.core.model.restricted_operators import SECRET_COMMAND
+from simian_army.core.util.clock import Clock
+from simian_army.core.util.errors import Refused
 
 LIMIT_FILES = (Path("/sys/fs/cgroup/memory.max"), Path("/sys/fs/cgroup/memory/memory.limit_in_bytes"))
 """The container's memory limit, with cgroup v2 and v1."""

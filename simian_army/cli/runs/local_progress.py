@@ -10,8 +10,8 @@ from simian_army.agent.approvals import POLL_INTERVAL as APPROVAL_POLL_INTERVAL
 from simian_army.app.build import App
 from simian_army.cli.runs.requested_run import REVERT_HINT, countdown_for, still_pending_text
 from simian_army.cli.runs.run_options import RunOptions
-from simian_army.core.events import ENDS, AuditEvent, Phase
-from simian_army.core.protocols import ConfiguredMonkey
+from simian_army.core.events.event import ENDS, AuditEvent, Phase
+from simian_army.core.plugins.protocols import ConfiguredMonkey
 from simian_army.features.resilience.cli.monkey_tests import ActivityPrinter, is_routine_test_event
 from simian_army.results.view import view_ended_run, view_run
 from simian_army.terminal import output

@@ -11,12 +11,12 @@ from simian_army.actions.lead_fleet import Leadership, leading, start_run
 from simian_army.app.build import add_engine
 from simian_army.app.fleet import Fleet
 from simian_army.cli.runs.run_options import RunOptions
-from simian_army.core.errors import LedgerError
-from simian_army.core.ledger_outage import ledger_gone
-from simian_army.core.model import Target
-from simian_army.core.payloads.older_keys import with_todays_keys
-from simian_army.core.protocols import ConfiguredMonkey
-from simian_army.core.threads import stop_on_signals
+from simian_army.core.events.ledger_outage import ledger_gone
+from simian_army.core.events.payloads.older_keys import with_todays_keys
+from simian_army.core.model.entities import Target
+from simian_army.core.plugins.protocols import ConfiguredMonkey
+from simian_army.core.util.errors import LedgerError
+from simian_army.core.util.threads import stop_on_signals
 from simian_army.results.view import view_ended_run
 from simian_army.terminal import output
 

@@ -7,7 +7,7 @@ from pathlib import Path
 
 from simian_army.actions.report import read_views
 from simian_army.app.context import Context
-from simian_army.core.events import AuditEvent
+from simian_army.core.events.event import AuditEvent
 from simian_army.features.resilience.report.formats import write
 from simian_army.report.runs import report_run
 from simian_army.terminal.report_files import save_reports

@@ -14,14 +14,14 @@ from simian_army.actions.runs.client import MayStillRun, SentRequest, Withdrawn
 from simian_army.agent.client import POLL_INTERVAL
 from simian_army.app.context import Context
 from simian_army.cli.runs.run_options import RunOptions
-from simian_army.core.errors import AgentGone, LedgerGone, Refused
-from simian_army.core.events import AuditEvent, Phase, target_name
-from simian_army.core.fault_evidence import ResultKind
-from simian_army.core.model import Json
-from simian_army.core.payloads.faults import CheckedData, EffectData, IntentData
-from simian_army.core.payloads.runs import SkipData, SummaryData
-from simian_army.core.printed_commands import simian
-from simian_army.core.values import replace
+from simian_army.core.events.event import AuditEvent, Phase, target_name
+from simian_army.core.events.payloads.faults import CheckedData, EffectData, IntentData
+from simian_army.core.events.payloads.runs import SkipData, SummaryData
+from simian_army.core.evidence.fault_evidence import ResultKind
+from simian_army.core.model.entities import Json
+from simian_army.core.util.errors import AgentGone, LedgerGone, Refused
+from simian_army.core.util.printed_commands import simian
+from simian_army.core.util.values import replace
 from simian_army.features.resilience.cli.monkey_tests import ActivityPrinter, is_routine_test_event, print_test_results
 from simian_army.results.denials import without_reasons
 from simian_army.results.model import Result, result, with_left

@@ -10,9 +10,9 @@ from datetime import timedelta
 from pathlib import Path
 from typing import TYPE_CHECKING
 
-from simian_army.core.printed_commands import simian
-from simian_army.core.values import Value
-from simian_army.core.waivers import Waiver
+from simian_army.core.model.waivers import Waiver
+from simian_army.core.util.printed_commands import simian
+from simian_army.core.util.values import Value
 
 if TYPE_CHECKING:
     from simian_army.agent.fault_request import FaultRequest

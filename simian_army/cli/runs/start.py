@@ -13,9 +13,9 @@ from simian_army.agent.client import AgentClient
 from simian_army.app.context import Context
 from simian_army.app.fleet import build_fleet
 from simian_army.cli.runs.run_options import RunOptions
-from simian_army.core.payloads.fleet import RequestData
-from simian_army.core.threads import in_background, stop_on_signals
-from simian_army.core.values import replace
+from simian_army.core.events.payloads.fleet import RequestData
+from simian_army.core.util.threads import in_background, stop_on_signals
+from simian_army.core.util.values import replace
 from simian_army.engine.confinement import search_around
 from simian_army.terminal import output
 

@@ -16,11 +16,11 @@ from msgspec import Struct, field
 from simian_army.agent.game_day_steps import GameDayPlan
 from simian_army.config.gameday import load_gameday
 from simian_army.console.model import Answer, Console, Visit
-from simian_army.core.errors import Refused, SimianError, UsageError
-from simian_army.core.events import Phase
-from simian_army.core.text import quoted, whole_number
-from simian_army.core.threads import in_background
-from simian_army.core.values import Value, replace
+from simian_army.core.events.event import Phase
+from simian_army.core.util.errors import Refused, SimianError, UsageError
+from simian_army.core.util.text import quoted, whole_number
+from simian_army.core.util.threads import in_background
+from simian_army.core.util.values import Value, replace
 from simian_army.features.gameday.build import known_names
 from simian_army.features.gameday.control import OrderRequest, give_order
 from simian_army.features.gameday.leader import DayOptions

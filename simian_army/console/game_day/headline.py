@@ -7,9 +7,9 @@ from math import ceil
 
 from simian_army.actions.open_days import how_to_resume
 from simian_army.console.game_day.shown_day import ShownDay
-from simian_army.core.events import Phase
-from simian_army.core.payloads.game_days import NoteData
-from simian_army.core.values import Value, replace
+from simian_army.core.events.event import Phase
+from simian_army.core.events.payloads.game_days import NoteData
+from simian_army.core.util.values import Value, replace
 from simian_army.features.gameday.control import ending_step, state_text
 from simian_army.report.model import STATUS_OF_KIND
 from simian_army.results.game_day_progress import FOR_PERSON, FOR_TIME, NOTED, GameDayProgress, StepProgress, Waiting

@@ -11,9 +11,9 @@ from xml.etree.ElementTree import Element
 
 from simian_army.console.game_day.headline import RUNNING
 from simian_army.console.game_day.shown_day import ShownDay
-from simian_army.core.events import AuditEvent, Phase
-from simian_army.core.payloads.results import SteadyStateData
-from simian_army.core.values import Value
+from simian_army.core.events.event import AuditEvent, Phase
+from simian_army.core.events.payloads.results import SteadyStateData
+from simian_army.core.util.values import Value
 from simian_army.report.charts import Axis, Scale, drawing, limits_in_sight, number_text, probe_chart
 from simian_army.report.model import MeasuredProbe
 from simian_army.report.runs import read_probes

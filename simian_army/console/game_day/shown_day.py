@@ -6,9 +6,9 @@ from collections.abc import Mapping, Sequence
 from datetime import datetime, tzinfo
 
 from simian_army.app.context import Context
-from simian_army.core.events import AuditEvent, Phase
-from simian_army.core.times import TimeForm, format_time
-from simian_army.core.values import Value, replace
+from simian_army.core.events.event import AuditEvent, Phase
+from simian_army.core.util.times import TimeForm, format_time
+from simian_army.core.util.values import Value, replace
 from simian_army.features.gameday.log import GameDayLog
 from simian_army.report.model import InjectedFault
 from simian_army.report.runs import read_section

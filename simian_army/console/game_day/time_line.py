@@ -14,11 +14,11 @@ from xml.etree.ElementTree import Element
 
 from simian_army.console.game_day.headline import COMING, RUNNING, WAITING, Headline, activity, result_headline
 from simian_army.console.game_day.shown_day import ShownDay
-from simian_army.core.events import Phase
-from simian_army.core.payloads.game_days import GameDayData, PlannedStep, WaitData
-from simian_army.core.text import join_first, span
-from simian_army.core.times import TimeForm, format_time
-from simian_army.core.values import Value
+from simian_army.core.events.event import Phase
+from simian_army.core.events.payloads.game_days import GameDayData, PlannedStep, WaitData
+from simian_army.core.util.text import join_first, span
+from simian_army.core.util.times import TimeForm, format_time
+from simian_army.core.util.values import Value
 from simian_army.report.charts import HEIGHT, Axis, axis_around, box, drawing, fault_bars
 from simian_army.report.model import InjectedFault
 from simian_army.report.words import element

@@ -16,9 +16,9 @@ from simian_army.console.game_day.plots import plots_of
 from simian_army.console.game_day.shown_day import ShownDay, read_day
 from simian_army.console.game_day.time_line import time_line_of
 from simian_army.console.model import Action, Console, View
-from simian_army.core.events import Phase
-from simian_army.core.payloads.game_days import DayStartData
-from simian_army.core.values import Value
+from simian_army.core.events.event import Phase
+from simian_army.core.events.payloads.game_days import DayStartData
+from simian_army.core.util.values import Value
 from simian_army.features.gameday.control import offers
 from simian_army.measuring.sampling import SAVE_EVERY
 from simian_army.results.game_day_progress import (

@@ -9,9 +9,9 @@ from typing import Any
 from msgspec import Struct, field
 
 from simian_army.console.model import Answer, Console, Visit
-from simian_army.core.errors import Refused, UsageError
-from simian_army.core.text import quoted
-from simian_army.core.threads import in_background
+from simian_army.core.util.errors import Refused, UsageError
+from simian_army.core.util.text import quoted
+from simian_army.core.util.threads import in_background
 from simian_army.features.resilience.actions.publish import publish_summary
 from simian_army.features.resilience.actions.workload import WorkloadTest
 from simian_army.results.model import Result

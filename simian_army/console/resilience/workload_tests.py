@@ -6,9 +6,9 @@ from collections.abc import Callable, Mapping
 from datetime import date
 
 from simian_army.app.context import Context
-from simian_army.core.resilience.model import ResilienceReport, ResilienceTest, Weakness
-from simian_army.core.resilience.request_plots import Plot
-from simian_army.core.values import Value, replace
+from simian_army.core.model.resilience.model import ResilienceReport, ResilienceTest, Weakness
+from simian_army.core.model.resilience.request_plots import Plot
+from simian_army.core.util.values import Value, replace
 from simian_army.features.resilience.actions.retests import Retest, plan_retests, with_used_dependencies
 from simian_army.features.resilience.actions.workload import patch_yaml
 from simian_army.features.resilience.planning.options import TestOptions

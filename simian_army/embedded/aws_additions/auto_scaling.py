@@ -8,7 +8,7 @@ from datetime import datetime, timedelta
 from typing import Any, ClassVar
 from uuid import uuid4
 
-from simian_army.core.clock import Clock, SystemClock
+from simian_army.core.util.clock import Clock, SystemClock
 from simian_army.embedded.aws_additions.base import (
     MOTO_LOCK,
     Addition,

@@ -20,7 +20,7 @@ from botocore.parsers import create_parser
 from botocore.session import Session
 from botocore.validate import ParamValidator
 
-from simian_army.core.values import Value
+from simian_army.core.util.values import Value
 
 Body = dict[str, Any]
 

@@ -8,7 +8,7 @@ from itertools import count
 from typing import Any, ClassVar
 from uuid import uuid4
 
-from simian_army.core.clock import SystemClock
+from simian_army.core.util.clock import SystemClock
 from simian_army.embedded.aws_additions.base import Addition, AwsError, AwsRequest, Body, HttpAnswer, write_answer
 from simian_army.embedded.aws_additions.zonal_shifts import target_health
 

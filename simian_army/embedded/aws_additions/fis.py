@@ -7,7 +7,7 @@ from __future__ import annotations
 
 from typing import ClassVar
 
-from simian_army.core.clock import Clock, SystemClock
+from simian_army.core.util.clock import Clock, SystemClock
 from simian_army.embedded.aws_additions.base import Addition, AwsError, AwsRequest, Body
 
 STOPPED_BY_USER = "Experiment stopped by user."

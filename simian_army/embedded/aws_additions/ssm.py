@@ -6,8 +6,8 @@ from datetime import datetime, timedelta
 from typing import ClassVar
 from uuid import UUID
 
-from simian_army.core.clock import Clock, SystemClock
-from simian_army.core.ports.aws import LATENCY_DOCUMENT
+from simian_army.core.plugins.ports.aws import LATENCY_DOCUMENT
+from simian_army.core.util.clock import Clock, SystemClock
 from simian_army.embedded.aws_additions.base import Addition, AwsError, AwsRequest, Body
 
 _REQUIRED = {"Sources", "DurationSeconds"}

@@ -10,7 +10,7 @@ from datetime import datetime, timedelta
 from typing import ClassVar
 from uuid import uuid4
 
-from simian_army.core.clock import Clock, SystemClock
+from simian_army.core.util.clock import Clock, SystemClock
 from simian_army.embedded.aws_additions.base import Addition, AwsError, AwsRequest, Body, HttpAnswer
 
 MANUAL = "ZONAL_SHIFT"

@@ -11,8 +11,8 @@ from datetime import timedelta
 from random import Random
 from typing import Any
 
-from simian_army.core.clock import Clock
-from simian_army.core.values import Value
+from simian_army.core.util.clock import Clock
+from simian_army.core.util.values import Value
 from simian_army.embedded.kube.defaults import filled
 from simian_army.embedded.kube.errors import (
     already_exists,

@@ -4,7 +4,7 @@ from __future__ import annotations
 
 from typing import TYPE_CHECKING, Any
 
-from simian_army.core.errors import SimianError
+from simian_army.core.util.errors import SimianError
 
 if TYPE_CHECKING:
     from simian_army.embedded.kube.resources import Resource

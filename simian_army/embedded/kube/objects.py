@@ -10,7 +10,7 @@ from datetime import UTC, datetime
 from random import Random
 from typing import Any
 
-from simian_army.core.kubernetes.rules import tolerates
+from simian_army.core.model.kubernetes.rules import tolerates
 
 Json = dict[str, Any]
 Change = Callable[[Json], Json]

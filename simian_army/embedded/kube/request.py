@@ -8,7 +8,7 @@ from dataclasses import dataclass, field
 from typing import Any
 from urllib.parse import parse_qsl, unquote
 
-from simian_army.core.values import Value
+from simian_army.core.util.values import Value
 from simian_army.embedded.kube.cluster import WriteOptions
 from simian_army.embedded.kube.errors import ApiError, bad_request, unknown_path
 from simian_army.embedded.kube.resources import Catalogue, Resource

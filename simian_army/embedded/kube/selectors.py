@@ -6,8 +6,8 @@ import re
 from collections.abc import Callable
 from typing import Any
 
-from simian_army.core.kubernetes import label_selectors
-from simian_army.core.kubernetes.label_selectors import LabelMatcher
+from simian_army.core.model.kubernetes import label_selectors
+from simian_army.core.model.kubernetes.label_selectors import LabelMatcher
 from simian_army.embedded.kube.errors import ApiError, bad_request
 from simian_army.embedded.kube.objects import Json, dig, labels_of, meta
 from simian_army.embedded.kube.resources import Resource

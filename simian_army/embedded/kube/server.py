@@ -12,7 +12,7 @@ from random import Random
 from typing import Any
 from urllib.parse import parse_qsl
 
-from simian_army.core.clock import Clock, SystemClock
+from simian_army.core.util.clock import Clock, SystemClock
 from simian_army.embedded import EmbeddedServer, Write
 from simian_army.embedded.kube import write
 from simian_army.embedded.kube.cluster import Cluster

@@ -8,7 +8,7 @@ from collections import deque
 from collections.abc import Callable, Iterable
 from typing import NamedTuple
 
-from simian_army.core.values import Value
+from simian_army.core.util.values import Value
 from simian_army.embedded.kube.objects import Json, labels_of, meta, put, spec_of
 
 Term = tuple[str, ...]

@@ -4,7 +4,7 @@ from __future__ import annotations
 
 import re
 
-from simian_army.core.kubernetes.label_selectors import KEY, VALUE
+from simian_army.core.model.kubernetes.label_selectors import KEY, VALUE
 from simian_army.embedded.kube.errors import invalid
 from simian_army.embedded.kube.objects import Json, copied, labels_of, meta, name_of, spec_of
 from simian_army.embedded.kube.resources import CRD, EVENT, POD, Resource

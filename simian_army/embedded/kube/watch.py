@@ -7,7 +7,7 @@ import threading
 from collections.abc import Callable, Iterator
 from typing import Any
 
-from simian_army.core.values import Value
+from simian_army.core.util.values import Value
 from simian_army.embedded.kube.cluster import Cluster
 from simian_army.embedded.kube.errors import bad_request, expired
 from simian_army.embedded.kube.read import PARTIAL, PARTIAL_LIST, page, shaped

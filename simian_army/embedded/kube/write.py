@@ -5,7 +5,7 @@ from __future__ import annotations
 from collections.abc import Callable
 from typing import Any
 
-from simian_army.core.kubernetes.label_selectors import selector_to_query
+from simian_army.core.model.kubernetes.label_selectors import selector_to_query
 from simian_army.embedded.kube.apply import APPLICABLE, apply_to, release_changed_fields
 from simian_army.embedded.kube.cluster import Cluster, WriteOptions
 from simian_army.embedded.kube.errors import ApiError, bad_request, conflict, invalid, success, unsupported_media

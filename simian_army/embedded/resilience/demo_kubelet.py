@@ -13,9 +13,9 @@ from collections.abc import Callable, Mapping
 from contextlib import suppress
 from typing import Any
 
-from simian_army.core.plugins import pick
-from simian_army.core.resilience.names import SIDECAR, STEP, TEST_POD
-from simian_army.core.threads import start_thread
+from simian_army.core.model.resilience.names import SIDECAR, STEP, TEST_POD
+from simian_army.core.plugins.discovery import pick
+from simian_army.core.util.threads import start_thread
 from simian_army.embedded.kube.cluster import AT_ONCE, Cluster
 from simian_army.embedded.kube.errors import ApiError
 from simian_army.embedded.kube.objects import Json, condition, leaving, put, spec_of, uid_of

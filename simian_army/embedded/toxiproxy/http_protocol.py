@@ -10,7 +10,7 @@ from dataclasses import dataclass, field
 from http import HTTPStatus
 from urllib.parse import unquote
 
-from simian_army.core.values import Value
+from simian_army.core.util.values import Value
 
 _MAX_BODY = 1 << 20  # bytes
 

@@ -8,8 +8,8 @@ from email.utils import format_datetime
 from random import Random
 from typing import Any
 
-from simian_army.core.clock import Clock, SystemClock
-from simian_army.core.values import replace
+from simian_army.core.util.clock import Clock, SystemClock
+from simian_army.core.util.values import replace
 from simian_army.embedded import EmbeddedServer, Write
 from simian_army.embedded.toxiproxy.api import Api
 from simian_army.embedded.toxiproxy.event_loop import Listener, LoopThread

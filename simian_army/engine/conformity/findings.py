@@ -7,13 +7,13 @@ from datetime import timedelta
 from random import Random
 from typing import Any
 
-from simian_army.core.kubernetes.workload_facts import OWNER_PODS
-from simian_army.core.model import Finding, Selector, Target
-from simian_army.core.optional_methods import is_skipped_by, needs_of, optional_kinds_of, rule_names_of
-from simian_army.core.plugins import CONFORMITY, pick
-from simian_army.core.protocols import ConfiguredMonkey, Monkey, Platform
-from simian_army.core.targets import FILE, LINE, LINES, is_whole_group
-from simian_army.core.values import Value, replace
+from simian_army.core.model.entities import Finding, Selector, Target
+from simian_army.core.model.kubernetes.workload_facts import OWNER_PODS
+from simian_army.core.model.targets import FILE, LINE, LINES, is_whole_group
+from simian_army.core.plugins.discovery import CONFORMITY, pick
+from simian_army.core.plugins.optional_methods import is_skipped_by, needs_of, optional_kinds_of, rule_names_of
+from simian_army.core.plugins.protocols import ConfiguredMonkey, Monkey, Platform
+from simian_army.core.util.values import Value, replace
 from simian_army.engine.confinement import confine_search
 from simian_army.engine.conformity.history import add_history
 from simian_army.engine.context import EngineContext

@@ -11,19 +11,19 @@ from datetime import datetime, timedelta
 
 import msgspec
 
-from simian_army.core.backends import Ledger
-from simian_army.core.errors import PlatformError
-from simian_army.core.events import AuditEvent, Phase
-from simian_army.core.fault_evidence import FaultEvidence
-from simian_army.core.kubernetes.workload_facts import HISTORY, HISTORY_DAYS, History, PastFault
-from simian_army.core.model import Target
-from simian_army.core.origin import ClusterPlatform
-from simian_army.core.payloads.results import OutcomeData, SteadyStateData
-from simian_army.core.protocols import ConfiguredMonkey
-from simian_army.core.resilience.names import LAST_TEST
-from simian_army.core.severity import BAD, CLEAN, INCONCLUSIVE
-from simian_army.core.subjects import is_other_cluster
-from simian_army.core.values import replace
+from simian_army.core.events.backends import Ledger
+from simian_army.core.events.event import AuditEvent, Phase
+from simian_army.core.events.origin import ClusterPlatform
+from simian_army.core.events.payloads.results import OutcomeData, SteadyStateData
+from simian_army.core.events.severity import BAD, CLEAN, INCONCLUSIVE
+from simian_army.core.evidence.fault_evidence import FaultEvidence
+from simian_army.core.model.entities import Target
+from simian_army.core.model.kubernetes.workload_facts import HISTORY, HISTORY_DAYS, History, PastFault
+from simian_army.core.model.resilience.names import LAST_TEST
+from simian_army.core.model.tested_workloads import is_other_cluster
+from simian_army.core.plugins.protocols import ConfiguredMonkey
+from simian_army.core.util.errors import PlatformError
+from simian_army.core.util.values import replace
 from simian_army.engine.conformity.pod_monkeys import ReplicaBudget, commands_for, find_pod_monkeys, is_opted_in, pod_of
 from simian_army.engine.context import CheckContext
 from simian_army.results.failures import FailureLog, OpenFailure

@@ -7,13 +7,13 @@ from typing import Protocol, runtime_checkable
 
 from msgspec import Struct, field
 
-from simian_army.core.kubernetes.label_selectors import compile_query
-from simian_army.core.model import Decision, Fault, Level, Selector, Target
-from simian_army.core.patterns import Scopes
-from simian_army.core.plugins import DEFAULT_FAULT
-from simian_army.core.printed_commands import simian
-from simian_army.core.protocols import ConfiguredMonkey, Scene
-from simian_army.core.values import Value, replace
+from simian_army.core.model.entities import Decision, Fault, Level, Selector, Target
+from simian_army.core.model.kubernetes.label_selectors import compile_query
+from simian_army.core.plugins.discovery import DEFAULT_FAULT
+from simian_army.core.plugins.protocols import ConfiguredMonkey, Scene
+from simian_army.core.util.patterns import Scopes
+from simian_army.core.util.printed_commands import simian
+from simian_army.core.util.values import Value, replace
 from simian_army.engine.context import CheckContext
 from simian_army.engine.decisions.guard_options import GuardOptions
 from simian_army.engine.decisions.guards import ask_guard

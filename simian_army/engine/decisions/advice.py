@@ -4,14 +4,14 @@ from __future__ import annotations
 
 from collections.abc import Sequence
 
-from simian_army.core.denial_keys import explain
-from simian_army.core.fixes import agree_on_members
-from simian_army.core.model import Decision, Fix, Target
-from simian_army.core.payloads.runs import SEE_REASON
-from simian_army.core.printed_commands import is_kind, kubectl, simian
-from simian_army.core.targets import OPT_OUT, OWNER, group_names, workloads_in
-from simian_army.core.text import maybe_quoted
-from simian_army.core.values import Value, replace
+from simian_army.core.events.payloads.runs import SEE_REASON
+from simian_army.core.model.denial_keys import explain
+from simian_army.core.model.entities import Decision, Fix, Target
+from simian_army.core.model.fixes import agree_on_members
+from simian_army.core.model.targets import OPT_OUT, OWNER, group_names, workloads_in
+from simian_army.core.util.printed_commands import is_kind, kubectl, simian
+from simian_army.core.util.text import maybe_quoted
+from simian_army.core.util.values import Value, replace
 from simian_army.engine.decisions.aws_tags import tag_command
 
 PROXY_OPT_IN = "platforms.toxiproxy.opt_in"

@@ -2,10 +2,10 @@
 
 from __future__ import annotations
 
-from simian_army.core.model import Target
-from simian_army.core.printed_commands import aws, aws_fields
-from simian_army.core.tag_spellings import spelled_for
-from simian_army.core.text import maybe_quoted
+from simian_army.core.model.entities import Target
+from simian_army.core.model.tag_spellings import spelled_for
+from simian_army.core.util.printed_commands import aws, aws_fields
+from simian_army.core.util.text import maybe_quoted
 
 
 def tag_command(target: Target, place: tuple[str, str], key: str, value: str | None) -> str:

@@ -8,8 +8,8 @@ from __future__ import annotations
 from collections.abc import Callable, Collection
 from datetime import datetime
 
-from simian_army.core.model import Target
-from simian_army.core.values import Value
+from simian_army.core.model.entities import Target
+from simian_army.core.util.values import Value
 
 type Differs = Callable[[Target, datetime], bool]
 type ChangeTime = Callable[[Target, datetime], datetime | None]

@@ -7,11 +7,11 @@ from datetime import datetime
 from functools import partial
 from typing import overload
 
-from simian_army.core.errors import PluginError
-from simian_army.core.model import Decision, Fix
-from simian_army.core.protocols import Guard, Scene
-from simian_army.core.threads import Late, TimeLimited
-from simian_army.core.values import Value, replace
+from simian_army.core.model.entities import Decision, Fix
+from simian_army.core.plugins.protocols import Guard, Scene
+from simian_army.core.util.errors import PluginError
+from simian_army.core.util.threads import Late, TimeLimited
+from simian_army.core.util.values import Value, replace
 from simian_army.engine.decisions.guard_options import FLAGS, GuardOptions, HistoryStart
 
 MAX_REASON = 1000

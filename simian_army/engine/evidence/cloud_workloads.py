@@ -7,13 +7,13 @@ from math import inf
 
 from msgspec import Struct, field
 
-from simian_army.core.cloud_problems import CloudProblems, StoppedTask
-from simian_army.core.errors import LedgerError
-from simian_army.core.events import Phase
-from simian_army.core.fault_evidence import Release, WorkloadEvidence
-from simian_army.core.optional_methods import ReportsProblems
-from simian_army.core.reasons import NO_REASON, Code, Reason
-from simian_army.core.values import Value, replace
+from simian_army.core.events.event import Phase
+from simian_army.core.evidence.cloud_problems import CloudProblems, StoppedTask
+from simian_army.core.evidence.fault_evidence import Release, WorkloadEvidence
+from simian_army.core.model.reasons import NO_REASON, Code, Reason
+from simian_army.core.plugins.optional_methods import ReportsProblems
+from simian_army.core.util.errors import LedgerError
+from simian_army.core.util.values import Value, replace
 from simian_army.engine.context import EngineContext
 from simian_army.engine.evidence.diagnosis import MAX_PODS, TIME_LIMIT
 from simian_army.engine.evidence.findings import CloudEvidence, EndedFault, Findings

@@ -7,11 +7,11 @@ from datetime import datetime
 
 from msgspec import Struct
 
-from simian_army.core.errors import Forbidden
-from simian_army.core.kubernetes.pod_problems import ContainerProblem, PodProblem, WorkloadProblems
-from simian_army.core.kubernetes.pods import PodEvent, PodSource
-from simian_army.core.threads import Executor
-from simian_army.core.values import replace
+from simian_army.core.model.kubernetes.pod_problems import ContainerProblem, PodProblem, WorkloadProblems
+from simian_army.core.model.kubernetes.pods import PodEvent, PodSource
+from simian_army.core.util.errors import Forbidden
+from simian_army.core.util.threads import Executor
+from simian_army.core.util.values import replace
 from simian_army.engine.evidence.pod_exits import Injection
 from simian_army.engine.evidence.pod_history import PodHistory, WorkloadHistory
 

@@ -5,19 +5,19 @@ from __future__ import annotations
 from collections.abc import Collection, Iterator, Sequence
 from datetime import timedelta
 
-from simian_army.core.backends import Ledger
-from simian_army.core.errors import LedgerError
-from simian_army.core.events import AuditEvent, Phase
-from simian_army.core.fault_events import fault_of
-from simian_army.core.fault_evidence import FaultEvidence, Role, WorkloadEvidence
-from simian_army.core.log import warn
-from simian_army.core.model import Fault
-from simian_army.core.origin import cluster_of
-from simian_army.core.payloads.faults import IntentData
-from simian_army.core.payloads.results import OutcomeData
-from simian_army.core.retests import EarlierFailure, RetestEvidence
-from simian_army.core.subjects import is_other_cluster
-from simian_army.core.values import replace
+from simian_army.core.events.backends import Ledger
+from simian_army.core.events.event import AuditEvent, Phase
+from simian_army.core.events.fault_events import fault_of
+from simian_army.core.events.origin import cluster_of
+from simian_army.core.events.payloads.faults import IntentData
+from simian_army.core.events.payloads.results import OutcomeData
+from simian_army.core.evidence.fault_evidence import FaultEvidence, Role, WorkloadEvidence
+from simian_army.core.evidence.retests import EarlierFailure, RetestEvidence
+from simian_army.core.model.entities import Fault
+from simian_army.core.model.tested_workloads import is_other_cluster
+from simian_army.core.util.errors import LedgerError
+from simian_army.core.util.log import warn
+from simian_army.core.util.values import replace
 from simian_army.measuring.run_measurements import MeasureContext
 from simian_army.results.failures import (
     FailureLog,

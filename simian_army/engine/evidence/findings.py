@@ -5,13 +5,13 @@ from __future__ import annotations
 from collections.abc import Mapping, Sequence
 from datetime import datetime
 
-from simian_army.core.events import Run
-from simian_army.core.fault_evidence import FaultEvidence, WorkloadEvidence
-from simian_army.core.kubernetes.pods import PodReport
-from simian_army.core.model import Fault
-from simian_army.core.real_work import UserRequests, WorkerProgress
-from simian_army.core.reasons import NO_REASON, Reason
-from simian_army.core.values import Value
+from simian_army.core.events.event import Run
+from simian_army.core.evidence.fault_evidence import FaultEvidence, WorkloadEvidence
+from simian_army.core.evidence.real_work import UserRequests, WorkerProgress
+from simian_army.core.model.entities import Fault
+from simian_army.core.model.kubernetes.pods import PodReport
+from simian_army.core.model.reasons import NO_REASON, Reason
+from simian_army.core.util.values import Value
 from simian_army.measuring.run_measurements import Measured
 
 type Key = tuple[str, str]

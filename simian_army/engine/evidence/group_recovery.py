@@ -7,16 +7,16 @@ from typing import cast
 
 from msgspec import Struct
 
-from simian_army.core.errors import LedgerError
-from simian_army.core.events import AuditEvent, Phase
-from simian_army.core.fault_events import fault_of, run_of
-from simian_army.core.fault_evidence import Ending, FaultEvidence, Recovery, WorkloadEvidence
-from simian_army.core.model import Fault, Health, Target
-from simian_army.core.payloads.faults import EndData, IntentData
-from simian_army.core.reasons import NO_REASON, Code, Reason
-from simian_army.core.severity import WITHOUT_EFFECT
-from simian_army.core.text import counted
-from simian_army.core.values import replace
+from simian_army.core.events.event import AuditEvent, Phase
+from simian_army.core.events.fault_events import fault_of, run_of
+from simian_army.core.events.payloads.faults import EndData, IntentData
+from simian_army.core.events.severity import WITHOUT_EFFECT
+from simian_army.core.evidence.fault_evidence import Ending, FaultEvidence, Recovery, WorkloadEvidence
+from simian_army.core.model.entities import Fault, Health, Target
+from simian_army.core.model.reasons import NO_REASON, Code, Reason
+from simian_army.core.util.errors import LedgerError
+from simian_army.core.util.text import counted
+from simian_army.core.util.values import replace
 from simian_army.engine.evidence.findings import EndedFault, Findings, Key
 from simian_army.engine.evidence.pod_watch import GroupsHealth
 from simian_army.engine.evidence.tracked_fault import RecoveringFault, Signals, TrackedFault

@@ -5,10 +5,10 @@ from __future__ import annotations
 from collections.abc import Sequence
 from datetime import datetime
 
-from simian_army.core.kubernetes.pod_problems import PodProblem, WorkloadProblems
-from simian_army.core.kubernetes.pods import CLOCK_SKEW, PodSource
-from simian_army.core.threads import Executor
-from simian_army.core.values import replace
+from simian_army.core.model.kubernetes.pod_problems import PodProblem, WorkloadProblems
+from simian_army.core.model.kubernetes.pods import CLOCK_SKEW, PodSource
+from simian_army.core.util.threads import Executor
+from simian_army.core.util.values import replace
 from simian_army.engine.evidence.diagnosis import TIME_LIMIT, Diagnosis
 from simian_army.engine.evidence.pod_history import PodHistory, WorkloadHistory
 

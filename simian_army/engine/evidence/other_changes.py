@@ -6,12 +6,12 @@ from collections.abc import Collection, Container, Iterable, Iterator, Sequence
 from contextlib import suppress
 from datetime import datetime, timedelta
 
-from simian_army.core.clock import Clock
-from simian_army.core.errors import PlatformError
-from simian_army.core.fault_evidence import DependencyRelease, Release, WorkloadEvidence
-from simian_army.core.kubernetes.pods import PodSource, template_of
-from simian_army.core.model import Health, Target
-from simian_army.core.values import replace
+from simian_army.core.evidence.fault_evidence import DependencyRelease, Release, WorkloadEvidence
+from simian_army.core.model.entities import Health, Target
+from simian_army.core.model.kubernetes.pods import PodSource, template_of
+from simian_army.core.util.clock import Clock
+from simian_army.core.util.errors import PlatformError
+from simian_army.core.util.values import replace
 from simian_army.engine.evidence.pod_exits import Injection
 from simian_army.engine.evidence.pod_history import PodHistory, WorkloadHistory
 

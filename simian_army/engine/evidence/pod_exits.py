@@ -10,9 +10,9 @@ from collections.abc import Collection, Container, Iterator, Mapping
 from datetime import datetime, timedelta
 from typing import Literal
 
-from simian_army.core.kubernetes.pod_problems import Termination
-from simian_army.core.kubernetes.pods import CLOCK_SKEW, ContainerState, PodState
-from simian_army.core.values import Value
+from simian_army.core.model.kubernetes.pod_problems import Termination
+from simian_army.core.model.kubernetes.pods import CLOCK_SKEW, ContainerState, PodState
+from simian_army.core.util.values import Value
 from simian_army.engine.evidence.pod_history import STABLE_AFTER, PodHistory, Restart, WorkloadHistory
 
 LATE_LIST = timedelta(seconds=1)

@@ -8,10 +8,9 @@ from datetime import datetime, timedelta
 
 from msgspec import Struct, field
 
-from simian_army.core.clock import Clock
-from simian_army.core.fault_evidence import RoleChange
-from simian_army.core.kubernetes.pod_problems import Termination, WarningEvent
-from simian_army.core.kubernetes.pods import (
+from simian_army.core.evidence.fault_evidence import RoleChange
+from simian_army.core.model.kubernetes.pod_problems import Termination, WarningEvent
+from simian_army.core.model.kubernetes.pods import (
     KILLED,
     ContainerState,
     PodChange,
@@ -20,7 +19,8 @@ from simian_army.core.kubernetes.pods import (
     pod_group,
     role_labels,
 )
-from simian_army.core.values import Value, replace
+from simian_army.core.util.clock import Clock
+from simian_army.core.util.values import Value, replace
 
 STABLE_AFTER = timedelta(minutes=10)
 """How long a pod must run without a restart to count as stable. The kubelet resets its back-off after the same time."""

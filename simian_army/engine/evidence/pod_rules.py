@@ -11,10 +11,10 @@ from collections import Counter
 from collections.abc import Callable, Collection, Container, Iterator, Mapping, Sequence
 from datetime import datetime, timedelta
 
-from simian_army.core.fault_evidence import Recovery, WorkloadEvidence
-from simian_army.core.kubernetes.pods import Excuse, PodChange, PodEvent
-from simian_army.core.model import Health, Target
-from simian_army.core.values import Value, replace
+from simian_army.core.evidence.fault_evidence import Recovery, WorkloadEvidence
+from simian_army.core.model.entities import Health, Target
+from simian_army.core.model.kubernetes.pods import Excuse, PodChange, PodEvent
+from simian_army.core.util.values import Value, replace
 from simian_army.engine.evidence.pod_exits import Exit, Injection, find_exits, left_unseen, run_length
 from simian_army.engine.evidence.pod_history import PodHistory, WorkloadHistory
 from simian_army.engine.evidence.pod_signs import Period, crash_after_start

@@ -6,9 +6,9 @@ from collections.abc import Iterator
 from datetime import datetime
 from itertools import pairwise
 
-from simian_army.core.fault_evidence import UnschedulablePod
-from simian_army.core.pass_criteria import Sign
-from simian_army.core.values import Value
+from simian_army.core.evidence.fault_evidence import UnschedulablePod
+from simian_army.core.evidence.pass_criteria import Sign
+from simian_army.core.util.values import Value
 from simian_army.engine.evidence.pod_history import PodHistory, Restart
 
 

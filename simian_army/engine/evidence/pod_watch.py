@@ -10,12 +10,13 @@ from itertools import islice
 
 from msgspec import Struct, field
 
-from simian_army.core.callers import may_name, nearest_callers
-from simian_army.core.errors import Forbidden, PlatformError
-from simian_army.core.events import HeldFault, Run
-from simian_army.core.fault_evidence import Release, WorkloadEvidence
+from simian_army.core.events.event import HeldFault, Run
+from simian_army.core.evidence.fault_evidence import Release, WorkloadEvidence
+from simian_army.core.evidence.pass_criteria import PassCriteria
 from simian_army.core.fault_options import BLAST_RADIUS, NOBODY, FaultOptions
-from simian_army.core.kubernetes.pods import (
+from simian_army.core.model.callers import may_name, nearest_callers
+from simian_army.core.model.entities import Fault, Health, Target
+from simian_army.core.model.kubernetes.pods import (
     Callers,
     PodChange,
     PodEvent,
@@ -24,12 +25,11 @@ from simian_army.core.kubernetes.pods import (
     PodState,
     pod_group,
 )
-from simian_army.core.model import Fault, Health, Target
-from simian_army.core.pass_criteria import PassCriteria
-from simian_army.core.reasons import NO_REASON, Code, Reason
-from simian_army.core.targets import endpoints_of, is_harmed
-from simian_army.core.text import join_first
-from simian_army.core.values import replace
+from simian_army.core.model.reasons import NO_REASON, Code, Reason
+from simian_army.core.model.targets import endpoints_of, is_harmed
+from simian_army.core.util.errors import Forbidden, PlatformError
+from simian_army.core.util.text import join_first
+from simian_army.core.util.values import replace
 from simian_army.engine.evidence.diagnosis import TIME_LIMIT, Diagnosis
 from simian_army.engine.evidence.findings import Findings, Key, PodEvidence
 from simian_army.engine.evidence.liveness import read_liveness_kills

@@ -4,8 +4,8 @@ from __future__ import annotations
 
 from collections.abc import Sequence
 
-from simian_army.core.reasons import Code, Reason
-from simian_army.core.values import replace
+from simian_army.core.model.reasons import Code, Reason
+from simian_army.core.util.values import replace
 from simian_army.engine.evidence.findings import Findings
 from simian_army.engine.evidence.tracked_fault import Signals, TrackedFault
 from simian_army.measuring.run_measurements import RunProgress

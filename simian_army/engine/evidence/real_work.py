@@ -16,14 +16,14 @@ from functools import partial
 
 from msgspec import Struct, field
 
-from simian_army.core.errors import LedgerError, SimianError
-from simian_army.core.events import AuditEvent, Phase, Run
-from simian_army.core.log import warn
-from simian_army.core.model import Fault
-from simian_army.core.payloads.faults import EffectData, IntentData
-from simian_army.core.payloads.results import OutcomeData
-from simian_army.core.real_work import UserRequests, WorkerProgress
-from simian_army.core.values import Value, replace
+from simian_army.core.events.event import AuditEvent, Phase, Run
+from simian_army.core.events.payloads.faults import EffectData, IntentData
+from simian_army.core.events.payloads.results import OutcomeData
+from simian_army.core.evidence.real_work import UserRequests, WorkerProgress
+from simian_army.core.model.entities import Fault
+from simian_army.core.util.errors import LedgerError, SimianError
+from simian_army.core.util.log import warn
+from simian_army.core.util.values import Value, replace
 from simian_army.counters.request_reader import HISTORY
 from simian_army.counters.samples import Period
 from simian_army.counters.waiting import AFTER_FAILURE, PROXY_TIMEOUT, READ_EVERY, Counted, ReadSchedule, ScrapePending

@@ -10,18 +10,18 @@ from functools import partial
 
 from msgspec import Struct, field
 
-from simian_army.core.backends import Ledger
-from simian_army.core.callers import may_name
-from simian_army.core.errors import LedgerError
-from simian_army.core.events import Phase, Run
-from simian_army.core.fault_evidence import FaultEvidence, SharedFailure
-from simian_army.core.model import Target
-from simian_army.core.payloads.fleet import RequestData
-from simian_army.core.payloads.game_days import StepStartData
-from simian_army.core.payloads.runs import RunData
-from simian_army.core.reasons import Code, Reason
-from simian_army.core.severity import is_bad_outcome
-from simian_army.core.values import Value, replace
+from simian_army.core.events.backends import Ledger
+from simian_army.core.events.event import Phase, Run
+from simian_army.core.events.payloads.fleet import RequestData
+from simian_army.core.events.payloads.game_days import StepStartData
+from simian_army.core.events.payloads.runs import RunData
+from simian_army.core.events.severity import is_bad_outcome
+from simian_army.core.evidence.fault_evidence import FaultEvidence, SharedFailure
+from simian_army.core.model.callers import may_name
+from simian_army.core.model.entities import Target
+from simian_army.core.model.reasons import Code, Reason
+from simian_army.core.util.errors import LedgerError
+from simian_army.core.util.values import Value, replace
 from simian_army.engine.evidence.findings import Key
 from simian_army.engine.evidence.tracked_fault import NoticedFailure, TrackedFault
 from simian_army.measuring.run_measurements import MeasureContext

@@ -8,11 +8,11 @@ from typing import Any, Literal, Protocol, cast
 
 from msgspec import Struct, field
 
-from simian_army.core.events import Run
-from simian_army.core.fault_evidence import SharedFailure
-from simian_army.core.model import Fault
-from simian_army.core.reasons import NO_REASON, Reason
-from simian_army.core.values import Value
+from simian_army.core.events.event import Run
+from simian_army.core.evidence.fault_evidence import SharedFailure
+from simian_army.core.model.entities import Fault
+from simian_army.core.model.reasons import NO_REASON, Reason
+from simian_army.core.util.values import Value
 from simian_army.engine.evidence.findings import EndedFault, Findings, Key
 from simian_army.engine.evidence.watched_fault import WatchedFault
 from simian_army.engine.extension import Hooks

@@ -4,18 +4,18 @@ from __future__ import annotations
 
 from collections.abc import Callable, Sequence
 
-from simian_army.core.callers import callers_of, may_name
-from simian_army.core.errors import LedgerError, PlatformError
-from simian_army.core.events import AuditEvent, Phase, Run, with_caller_owners
-from simian_army.core.fault_evidence import FaultEvidence, Role, WorkloadEvidence
+from simian_army.core.events.event import AuditEvent, Phase, Run, with_caller_owners
+from simian_army.core.events.origin import cluster_of
+from simian_army.core.events.payloads.results import OutcomeData
+from simian_army.core.events.severity import BAD
+from simian_army.core.evidence.fault_evidence import FaultEvidence, Role, WorkloadEvidence
 from simian_army.core.fault_options import NOBODY
-from simian_army.core.kubernetes.pods import members_of
-from simian_army.core.model import Fault
-from simian_army.core.origin import cluster_of
-from simian_army.core.payloads.results import OutcomeData
-from simian_army.core.reasons import Code, Reason
-from simian_army.core.severity import BAD
-from simian_army.core.values import Value, replace
+from simian_army.core.model.callers import callers_of, may_name
+from simian_army.core.model.entities import Fault
+from simian_army.core.model.kubernetes.pods import members_of
+from simian_army.core.model.reasons import Code, Reason
+from simian_army.core.util.errors import LedgerError, PlatformError
+from simian_army.core.util.values import Value, replace
 from simian_army.engine.evidence.earlier_failures import with_earlier_failures
 from simian_army.engine.evidence.findings import CloudEvidence, EndedFault, Findings, PodEvidence, RealWork
 from simian_army.engine.evidence.other_changes import find_dependency_releases

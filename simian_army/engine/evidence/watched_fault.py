@@ -9,11 +9,13 @@ from datetime import datetime, timedelta
 
 from msgspec import Struct, field
 
-from simian_army.core.events import HeldFault
-from simian_army.core.fault_evidence import Replacement, RoleChange, UnschedulablePod, WorkloadEvidence
-from simian_army.core.kubernetes.capacity import PREEMPTS
-from simian_army.core.kubernetes.pod_problems import WorkloadProblems
-from simian_army.core.kubernetes.pods import (
+from simian_army.core.events.event import HeldFault
+from simian_army.core.evidence.fault_evidence import Replacement, RoleChange, UnschedulablePod, WorkloadEvidence
+from simian_army.core.evidence.pass_criteria import UNDECLARED, PassCriteria, Sign
+from simian_army.core.model.entities import Target
+from simian_army.core.model.kubernetes.capacity import PREEMPTS
+from simian_army.core.model.kubernetes.pod_problems import WorkloadProblems
+from simian_army.core.model.kubernetes.pods import (
     Callers,
     Excuse,
     PodEvent,
@@ -24,11 +26,9 @@ from simian_army.core.kubernetes.pods import (
     pod_group,
     role_labels,
 )
-from simian_army.core.model import Target
-from simian_army.core.pass_criteria import UNDECLARED, PassCriteria, Sign
-from simian_army.core.targets import owners_of
-from simian_army.core.text import join_first
-from simian_army.core.values import replace
+from simian_army.core.model.targets import owners_of
+from simian_army.core.util.text import join_first
+from simian_army.core.util.values import replace
 from simian_army.engine.evidence.diagnosis import Diagnosis, find_problems
 from simian_army.engine.evidence.obstacles import ObstacleReports
 from simian_army.engine.evidence.other_changes import lacks_replacement

@@ -14,22 +14,22 @@ from contextlib import suppress
 
 from msgspec import Struct, field
 
-from simian_army.core.backends import Ledger
-from simian_army.core.errors import SimianError, Yielded
-from simian_army.core.events import AuditEvent, HeldFault, Phase, target_name
-from simian_army.core.fault_events import subjects_data
-from simian_army.core.origin import cluster_of
-from simian_army.core.payloads.faults import IntentData
-from simian_army.core.payloads.findings import ChangeData
-from simian_army.core.payloads.results import ResilienceData
-from simian_army.core.reasons import Code, Reason
-from simian_army.core.resilience.model import ResilienceReport
-from simian_army.core.resilience.overlaps import ActiveFault
-from simian_army.core.resilience.request_plots import Plot
-from simian_army.core.subjects import is_other_cluster
-from simian_army.core.targets import owners_of
-from simian_army.core.threads import start_thread
-from simian_army.core.values import replace
+from simian_army.core.events.backends import Ledger
+from simian_army.core.events.event import AuditEvent, HeldFault, Phase, target_name
+from simian_army.core.events.fault_events import subjects_data
+from simian_army.core.events.origin import cluster_of
+from simian_army.core.events.payloads.faults import IntentData
+from simian_army.core.events.payloads.findings import ChangeData
+from simian_army.core.events.payloads.results import ResilienceData
+from simian_army.core.model.reasons import Code, Reason
+from simian_army.core.model.resilience.model import ResilienceReport
+from simian_army.core.model.resilience.overlaps import ActiveFault
+from simian_army.core.model.resilience.request_plots import Plot
+from simian_army.core.model.targets import owners_of
+from simian_army.core.model.tested_workloads import is_other_cluster
+from simian_army.core.util.errors import SimianError, Yielded
+from simian_army.core.util.threads import start_thread
+from simian_army.core.util.values import replace
 from simian_army.engine.context import EngineContext
 from simian_army.engine.model import CheckedFault
 from simian_army.extensions.attached import Attached

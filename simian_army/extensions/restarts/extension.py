@@ -4,10 +4,10 @@ from __future__ import annotations
 
 from functools import partial
 
-from simian_army.core.payloads.results import OutcomeData
-from simian_army.core.reasons import Code, Reason
-from simian_army.core.restart_problems import RestartProblem
-from simian_army.core.values import replace
+from simian_army.core.events.payloads.results import OutcomeData
+from simian_army.core.evidence.restart_problems import RestartProblem
+from simian_army.core.model.reasons import Code, Reason
+from simian_army.core.util.values import replace
 from simian_army.engine.extension import Collected
 from simian_army.engine.in_flight import InFlight
 from simian_army.engine.model import CheckedFault

@@ -5,13 +5,13 @@ from __future__ import annotations
 from collections.abc import Callable, Sequence
 from math import ceil
 
-from simian_army.core.clock import wait_until
-from simian_army.core.errors import PlatformError
-from simian_army.core.model import Health, Target
-from simian_army.core.protocols import ConfiguredMonkey
-from simian_army.core.reasons import NO_REASON, Reason
-from simian_army.core.restart_problems import Symptom
-from simian_army.core.values import Value
+from simian_army.core.evidence.restart_problems import Symptom
+from simian_army.core.model.entities import Health, Target
+from simian_army.core.model.reasons import NO_REASON, Reason
+from simian_army.core.plugins.protocols import ConfiguredMonkey
+from simian_army.core.util.clock import wait_until
+from simian_army.core.util.errors import PlatformError
+from simian_army.core.util.values import Value
 from simian_army.engine.hold import FaultHolder
 from simian_army.extensions.restarts.plan import describe_error
 from simian_army.extensions.restarts.state import RestartState

@@ -5,11 +5,11 @@ from __future__ import annotations
 from collections.abc import Mapping, Sequence
 from functools import partial
 
-from simian_army.core.model import Decision, Fault, Fix, Target
-from simian_army.core.printed_commands import kubectl
-from simian_army.core.protocols import ConfiguredMonkey, Scene
-from simian_army.core.reasons import Code
-from simian_army.core.values import replace
+from simian_army.core.model.entities import Decision, Fault, Fix, Target
+from simian_army.core.model.reasons import Code
+from simian_army.core.plugins.protocols import ConfiguredMonkey, Scene
+from simian_army.core.util.printed_commands import kubectl
+from simian_army.core.util.values import replace
 from simian_army.engine.check import allows_fault
 from simian_army.engine.context import CheckContext
 from simian_army.engine.decisions.advice import CommandBuilder, changes

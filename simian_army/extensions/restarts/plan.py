@@ -6,13 +6,13 @@ import dataclasses
 from collections.abc import Collection, Iterable, Mapping, Sequence
 from datetime import timedelta
 
-from simian_army.core.callers import Caller
-from simian_army.core.denial_keys import explain
-from simian_army.core.model import Decision, Fault, Target
-from simian_army.core.protocols import ConfiguredMonkey, Scene
-from simian_army.core.proxy_faults import RESTART_FAULT, RESTART_USE
-from simian_army.core.text import counted, join_first, span
-from simian_army.core.values import Value, replace
+from simian_army.core.model.callers import Caller
+from simian_army.core.model.denial_keys import explain
+from simian_army.core.model.entities import Decision, Fault, Target
+from simian_army.core.model.proxy_faults import RESTART_FAULT, RESTART_USE
+from simian_army.core.plugins.protocols import ConfiguredMonkey, Scene
+from simian_army.core.util.text import counted, join_first, span
+from simian_army.core.util.values import Value, replace
 from simian_army.engine.check import check_fault
 from simian_army.engine.context import CheckContext
 from simian_army.engine.decisions.guards import Guards, ask_guards, denials

@@ -9,13 +9,13 @@ from typing import cast
 
 from msgspec import Struct, field
 
-from simian_army.core.errors import STOPPING
-from simian_army.core.events import HeldFault
-from simian_army.core.model import Target
-from simian_army.core.proxy_faults import ProxyPodFault
-from simian_army.core.reasons import Code, Reason
-from simian_army.core.restart_problems import LastChange, RestartProblem, Symptom
-from simian_army.core.values import replace
+from simian_army.core.events.event import HeldFault
+from simian_army.core.evidence.restart_problems import LastChange, RestartProblem, Symptom
+from simian_army.core.model.entities import Target
+from simian_army.core.model.proxy_faults import ProxyPodFault
+from simian_army.core.model.reasons import Code, Reason
+from simian_army.core.util.errors import STOPPING
+from simian_army.core.util.values import replace
 from simian_army.engine.context import EngineContext
 from simian_army.engine.open_fault import FAULT_ENDED, OpenFault, TwoStepRevert
 from simian_army.measuring.outages import WINDOW

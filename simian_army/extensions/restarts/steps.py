@@ -20,15 +20,15 @@ from contextlib import suppress
 
 from msgspec import Struct, field
 
-from simian_army.core.clock import wait_until
-from simian_army.core.errors import PlatformError
-from simian_army.core.events import Phase
-from simian_army.core.model import Selector, Target
-from simian_army.core.payloads.faults import DelayData, RestartData
-from simian_army.core.reasons import NO_REASON, Code, Reason
-from simian_army.core.text import counted
-from simian_army.core.threads import start_thread
-from simian_army.core.times import TimeForm, format_time
+from simian_army.core.events.event import Phase
+from simian_army.core.events.payloads.faults import DelayData, RestartData
+from simian_army.core.model.entities import Selector, Target
+from simian_army.core.model.reasons import NO_REASON, Code, Reason
+from simian_army.core.util.clock import wait_until
+from simian_army.core.util.errors import PlatformError
+from simian_army.core.util.text import counted
+from simian_army.core.util.threads import start_thread
+from simian_army.core.util.times import TimeForm, format_time
 from simian_army.engine.context import EngineContext
 from simian_army.engine.hold import FaultHolder
 from simian_army.engine.in_flight import InFlight

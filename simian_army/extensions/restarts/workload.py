@@ -12,13 +12,13 @@ from contextlib import ExitStack
 
 from msgspec import Struct, field
 
-from simian_army.core.errors import NOTHING_CHANGED, EvictionRefused, PlatformError
-from simian_army.core.events import HeldFault, Phase
-from simian_army.core.model import Fault, Selector, Target
-from simian_army.core.payloads.faults import EffectData, EndData
-from simian_army.core.protocols import ConfiguredMonkey
-from simian_army.core.proxy_faults import RESTART_FAULT
-from simian_army.core.reasons import NO_REASON, Code, Reason
+from simian_army.core.events.event import HeldFault, Phase
+from simian_army.core.events.payloads.faults import EffectData, EndData
+from simian_army.core.model.entities import Fault, Selector, Target
+from simian_army.core.model.proxy_faults import RESTART_FAULT
+from simian_army.core.model.reasons import NO_REASON, Code, Reason
+from simian_army.core.plugins.protocols import ConfiguredMonkey
+from simian_army.core.util.errors import NOTHING_CHANGED, EvictionRefused, PlatformError
 from simian_army.engine.context import CheckContext, EngineContext
 from simian_army.engine.decisions.guards import denials
 from simian_army.engine.hold import FaultHolder

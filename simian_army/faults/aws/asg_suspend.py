@@ -5,11 +5,11 @@ from __future__ import annotations
 from collections.abc import Mapping
 from typing import ClassVar
 
-from simian_army.core.errors import Refused
 from simian_army.core.fault_options import STAYS
-from simian_army.core.model import Evidence, Fault, Json, Mark, Selector
-from simian_army.core.params import Param, Params, read_params
-from simian_army.core.reasons import Code
+from simian_army.core.model.entities import Evidence, Fault, Json, Mark, Selector
+from simian_army.core.model.params import Param, Params, read_params
+from simian_army.core.model.reasons import Code
+from simian_army.core.util.errors import Refused
 from simian_army.faults.aws.common import (
     GROUP_PERMISSIONS,
     MAX_STEPS,

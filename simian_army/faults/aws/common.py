@@ -6,13 +6,13 @@ from collections.abc import Callable, Iterator, Mapping
 from contextlib import contextmanager
 from typing import Any, ClassVar
 
-from simian_army.core.cloud_problems import READ_ACTIVITIES
-from simian_army.core.errors import NOTHING_CHANGED, PlatformError, Refused, SimianError, Unknown
+from simian_army.core.evidence.cloud_problems import READ_ACTIVITIES
 from simian_army.core.fault_options import NOTHING_TO_REVERT
-from simian_army.core.model import Evidence, Fault, Mark, Selector
-from simian_army.core.params import Params
-from simian_army.core.ports.aws import AwsPort
-from simian_army.core.values import Value
+from simian_army.core.model.entities import Evidence, Fault, Mark, Selector
+from simian_army.core.model.params import Params
+from simian_army.core.plugins.ports.aws import AwsPort
+from simian_army.core.util.errors import NOTHING_CHANGED, PlatformError, Refused, SimianError, Unknown
+from simian_army.core.util.values import Value
 from simian_army.platforms.aws import facts
 from simian_army.platforms.aws.refreshes import READ_REFRESHES
 from simian_army.platforms.aws.target_health import READ_HEALTH
@@ -50,7 +50,7 @@ class MomentaryFault(AwsFault):
     Such a fault affects only its target. AWS repairs the damage, so the target is not tagged and no revert is needed.
 
     Subclasses implement the ``FaultKind`` methods ``prepare``, ``inject`` and ``observe`` (see
-    ``simian_army/core/protocols.py``).
+    ``simian_army/core/plugins/protocols.py``).
     """
 
     reversible: ClassVar[bool] = False

@@ -4,9 +4,9 @@ from __future__ import annotations
 
 from collections.abc import Mapping, Sequence
 
-from simian_army.core.errors import PlatformError, Refused
-from simian_army.core.model import Fault, Json, Target
-from simian_army.core.ports.aws import AwsPort
+from simian_army.core.model.entities import Fault, Json, Target
+from simian_army.core.plugins.ports.aws import AwsPort
+from simian_army.core.util.errors import PlatformError, Refused
 
 ECS_HOST_PERMISSIONS = (("ecs:ListClusters",), ("ecs:ListContainerInstances",), ("ecs:DescribeContainerInstances",))
 """The permissions needed to recognise an ECS host that has no tag. A fault still runs without them."""

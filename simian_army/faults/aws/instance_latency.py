@@ -11,16 +11,16 @@ from typing import ClassVar
 
 from msgspec import field
 
-from simian_army.core.errors import Refused, SimianError
+from simian_army.core.evidence.pass_criteria import PassCriteria
 from simian_army.core.fault_options import NOBODY, TARGET
-from simian_army.core.marks import marked_evidence
-from simian_army.core.model import ABORTED, COMPLETED, Evidence, Fault, Json, Mark, Target
-from simian_army.core.params import MILLISECONDS, Param, Params, read_params
-from simian_army.core.pass_criteria import PassCriteria
-from simian_army.core.ports.aws import LATENCY_DOCUMENT
-from simian_army.core.text import quoted
-from simian_army.core.times import TimeForm, format_time
-from simian_army.core.values import replace
+from simian_army.core.model.entities import ABORTED, COMPLETED, Evidence, Fault, Json, Mark, Target
+from simian_army.core.model.marks import marked_evidence
+from simian_army.core.model.params import MILLISECONDS, Param, Params, read_params
+from simian_army.core.plugins.ports.aws import LATENCY_DOCUMENT
+from simian_army.core.util.errors import Refused, SimianError
+from simian_army.core.util.text import quoted
+from simian_army.core.util.times import TimeForm, format_time
+from simian_army.core.util.values import replace
 from simian_army.faults.aws.common import (
     GROUP_PERMISSIONS,
     READ_PERMISSIONS,

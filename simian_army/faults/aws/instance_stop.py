@@ -9,14 +9,14 @@ from typing import ClassVar
 
 from msgspec import Struct, field
 
-from simian_army.core.clock import Clock, SystemClock
-from simian_army.core.errors import Forbidden, NotYet, Refused, SimianError, Throttled
 from simian_army.core.fault_options import STAYS
-from simian_army.core.marks import marked_evidence
-from simian_army.core.model import Evidence, Fault, Json, Mark, Target
-from simian_army.core.params import Param, Params, read_params
-from simian_army.core.ports.aws import addresses_of_aws
-from simian_army.core.values import replace
+from simian_army.core.model.entities import Evidence, Fault, Json, Mark, Target
+from simian_army.core.model.marks import marked_evidence
+from simian_army.core.model.params import Param, Params, read_params
+from simian_army.core.plugins.ports.aws import addresses_of_aws
+from simian_army.core.util.clock import Clock, SystemClock
+from simian_army.core.util.errors import Forbidden, NotYet, Refused, SimianError, Throttled
+from simian_army.core.util.values import replace
 from simian_army.faults.aws.common import (
     GROUP_PERMISSIONS,
     MAX_STEPS,

@@ -5,11 +5,11 @@ from __future__ import annotations
 from collections.abc import Iterator
 from typing import ClassVar
 
-from simian_army.core.cloud_problems import READ_ACTIVITIES
-from simian_army.core.errors import PlatformError, Refused
-from simian_army.core.model import Evidence, Fault, Json, Mark
-from simian_army.core.params import Param, Params, read_params
-from simian_army.core.values import replace
+from simian_army.core.evidence.cloud_problems import READ_ACTIVITIES
+from simian_army.core.model.entities import Evidence, Fault, Json, Mark
+from simian_army.core.model.params import Param, Params, read_params
+from simian_army.core.util.errors import PlatformError, Refused
+from simian_army.core.util.values import replace
 from simian_army.faults.aws.common import GROUP_PERMISSIONS, READ_PERMISSIONS, MomentaryFault
 from simian_army.faults.aws.container_hosts import (
     ECS_HOST_PERMISSIONS,

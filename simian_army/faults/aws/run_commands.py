@@ -5,9 +5,9 @@ from __future__ import annotations
 from collections.abc import Mapping
 from datetime import UTC, datetime
 
-from simian_army.core.model import Json
-from simian_army.core.ports.aws import AwsRegion
-from simian_army.core.values import Value
+from simian_army.core.model.entities import Json
+from simian_army.core.plugins.ports.aws import AwsRegion
+from simian_army.core.util.values import Value
 
 DELIVERY_SECONDS = 30
 """The shortest delivery timeout that AWS accepts. AWS adds the document's own timeout, so we cancel a late command."""

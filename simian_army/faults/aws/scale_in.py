@@ -7,11 +7,11 @@ from __future__ import annotations
 
 from collections.abc import Iterator, Sequence
 
-from simian_army.core.errors import Refused
-from simian_army.core.model import Fault, Target
-from simian_army.core.params import Param
-from simian_army.core.ports.aws import AwsPort
-from simian_army.core.text import join_first
+from simian_army.core.model.entities import Fault, Target
+from simian_army.core.model.params import Param
+from simian_army.core.plugins.ports.aws import AwsPort
+from simian_army.core.util.errors import Refused
+from simian_army.core.util.text import join_first
 from simian_army.faults.aws.scaling_groups import read_groups
 from simian_army.platforms.aws import facts
 

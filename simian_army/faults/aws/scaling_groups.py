@@ -5,11 +5,11 @@ from __future__ import annotations
 import re
 from collections.abc import Iterator, Sequence
 
-from simian_army.core.errors import PlatformError, Refused
-from simian_army.core.kubernetes.fields import items_at
-from simian_army.core.model import Fault, Json, Target
-from simian_army.core.ports.aws import AwsPort
-from simian_army.core.text import maybe_quoted
+from simian_army.core.model.entities import Fault, Json, Target
+from simian_army.core.model.kubernetes.fields import items_at
+from simian_army.core.plugins.ports.aws import AwsPort
+from simian_army.core.util.errors import PlatformError, Refused
+from simian_army.core.util.text import maybe_quoted
 from simian_army.platforms.aws import facts
 from simian_army.platforms.aws.denials import lacks_permission
 from simian_army.platforms.aws.refreshes import read_refreshes

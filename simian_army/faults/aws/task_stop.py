@@ -5,10 +5,10 @@ from __future__ import annotations
 from collections.abc import Sequence
 from typing import ClassVar
 
-from simian_army.core.errors import Gone, Refused
-from simian_army.core.model import Evidence, Fault, Json, Mark
-from simian_army.core.params import read_params
-from simian_army.core.text import one_line
+from simian_army.core.model.entities import Evidence, Fault, Json, Mark
+from simian_army.core.model.params import read_params
+from simian_army.core.util.errors import Gone, Refused
+from simian_army.core.util.text import one_line
 from simian_army.faults.aws.common import READ_PERMISSIONS, MomentaryFault, last_check
 
 _OURS = "Simian Army:"

@@ -2,9 +2,9 @@
 
 from __future__ import annotations
 
-from simian_army.core.errors import Refused
-from simian_army.core.model import Fault, Json
-from simian_army.core.values import replace
+from simian_army.core.model.entities import Fault, Json
+from simian_army.core.util.errors import Refused
+from simian_army.core.util.values import replace
 from simian_army.faults.kubernetes.common.base import allow
 from simian_army.faults.kubernetes.common.field_change import (
     OWNERS,

@@ -2,10 +2,10 @@
 
 from __future__ import annotations
 
-from simian_army.core.errors import Refused
-from simian_army.core.model import Evidence, Fault, Json, Mark
-from simian_army.core.params import read_params
-from simian_army.core.text import counted
+from simian_army.core.model.entities import Evidence, Fault, Json, Mark
+from simian_army.core.model.params import read_params
+from simian_army.core.util.errors import Refused
+from simian_army.core.util.text import counted
 from simian_army.faults.kubernetes.common.containers import (
     CONTAINER,
     ExecFault,

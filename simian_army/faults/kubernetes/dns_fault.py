@@ -2,10 +2,10 @@
 
 from __future__ import annotations
 
-from simian_army.core.errors import Refused
-from simian_army.core.model import Fault, Json, Selector
-from simian_army.core.params import Param, read_params
-from simian_army.core.pass_criteria import PassCriteria
+from simian_army.core.evidence.pass_criteria import PassCriteria
+from simian_army.core.model.entities import Fault, Json, Selector
+from simian_army.core.model.params import Param, read_params
+from simian_army.core.util.errors import Refused
 from simian_army.faults.kubernetes.common.base import allow, expect_host_name
 from simian_army.faults.kubernetes.common.field_change import (
     OWNERS,

@@ -5,14 +5,14 @@ from __future__ import annotations
 import math
 from collections.abc import Mapping, Sequence
 
-from simian_army.core.errors import Refused
+from simian_army.core.evidence.pass_criteria import PassCriteria
 from simian_army.core.fault_options import NOBODY
-from simian_army.core.kubernetes.containers import restricted_context
-from simian_army.core.model import Evidence, Fault, Json, Mark, Selector
-from simian_army.core.params import Param, read_params
-from simian_army.core.pass_criteria import PassCriteria
-from simian_army.core.ports.kubernetes import KubernetesHogPort
-from simian_army.core.values import Value
+from simian_army.core.model.entities import Evidence, Fault, Json, Mark, Selector
+from simian_army.core.model.kubernetes.containers import restricted_context
+from simian_army.core.model.params import Param, read_params
+from simian_army.core.plugins.ports.kubernetes import KubernetesHogPort
+from simian_army.core.util.errors import Refused
+from simian_army.core.util.values import Value
 from simian_army.faults.kubernetes.common.base import KubernetesFault, allow
 from simian_army.faults.kubernetes.common.created_object import CreatedObject
 from simian_army.faults.kubernetes.common.objects import read_pod

@@ -4,10 +4,10 @@ from __future__ import annotations
 
 from collections.abc import Iterator
 
-from simian_army.core.errors import Refused
 from simian_army.core.fault_options import NOBODY
-from simian_army.core.model import Evidence, Fault, Json, Selector
-from simian_army.core.params import read_params
+from simian_army.core.model.entities import Evidence, Fault, Json, Selector
+from simian_army.core.model.params import read_params
+from simian_army.core.util.errors import Refused
 from simian_army.faults.kubernetes.common.base import allow
 from simian_army.faults.kubernetes.common.field_change import (
     OWNERS,

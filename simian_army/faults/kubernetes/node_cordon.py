@@ -5,14 +5,14 @@ from __future__ import annotations
 from collections.abc import Sequence
 from typing import Any
 
-from simian_army.core import marks
-from simian_army.core.errors import Refused
+from simian_army.core.evidence.pass_criteria import PassCriteria
 from simian_army.core.fault_options import NOBODY
-from simian_army.core.model import Evidence, Fault, Json, Mark, Selector
-from simian_army.core.params import read_params
-from simian_army.core.pass_criteria import PassCriteria
-from simian_army.core.ports.kubernetes import KubernetesBatchPort
-from simian_army.core.values import replace
+from simian_army.core.model import marks
+from simian_army.core.model.entities import Evidence, Fault, Json, Mark, Selector
+from simian_army.core.model.params import read_params
+from simian_army.core.plugins.ports.kubernetes import KubernetesBatchPort
+from simian_army.core.util.errors import Refused
+from simian_army.core.util.values import replace
 from simian_army.faults.kubernetes.common.base import KubernetesFault, allow
 from simian_army.faults.kubernetes.common.kured import RebootLock, expect_no_reboot
 from simian_army.faults.kubernetes.common.nodes import (

@@ -2,10 +2,10 @@
 
 from __future__ import annotations
 
-from simian_army.core.model import Evidence, Fault, Json, Mark, Selector
-from simian_army.core.partial_drains import DrainedArea
-from simian_army.core.ports.kubernetes import KubernetesEvictPort
-from simian_army.core.values import replace
+from simian_army.core.model.entities import Evidence, Fault, Json, Mark, Selector
+from simian_army.core.model.partial_drains import DrainedArea
+from simian_army.core.plugins.ports.kubernetes import KubernetesEvictPort
+from simian_army.core.util.values import replace
 from simian_army.faults.kubernetes.common.base import allow
 from simian_army.faults.kubernetes.common.evictions import (
     GRACE,

@@ -6,15 +6,15 @@ import re
 from collections.abc import Mapping, Sequence
 from typing import Any
 
-from simian_army.core import marks
-from simian_army.core.errors import Refused
+from simian_army.core.evidence.pass_criteria import PassCriteria
 from simian_army.core.fault_options import BLAST_RADIUS, NOBODY
-from simian_army.core.kubernetes.rules import FOREVER, tolerated_seconds, tolerates
-from simian_army.core.model import Evidence, Fault, Json, Mark, Selector, Target
-from simian_army.core.params import Param, read_params
-from simian_army.core.pass_criteria import PassCriteria
-from simian_army.core.ports.kubernetes import KubernetesEvictPort
-from simian_army.core.values import replace
+from simian_army.core.model import marks
+from simian_army.core.model.entities import Evidence, Fault, Json, Mark, Selector, Target
+from simian_army.core.model.kubernetes.rules import FOREVER, tolerated_seconds, tolerates
+from simian_army.core.model.params import Param, read_params
+from simian_army.core.plugins.ports.kubernetes import KubernetesEvictPort
+from simian_army.core.util.errors import Refused
+from simian_army.core.util.values import replace
 from simian_army.faults.kubernetes.common.base import KubernetesFault, allow
 from simian_army.faults.kubernetes.common.evictions import count_groups, is_inactive
 from simian_army.faults.kubernetes.common.nodes import (

@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from simian_army.core.model import Fault, Mark
+from simian_army.core.model.entities import Fault, Mark
 from simian_army.faults.kubernetes.common.base import allow
 from simian_army.faults.kubernetes.common.evictions import PodRemoval, grace_param
 

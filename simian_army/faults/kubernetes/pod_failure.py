@@ -5,12 +5,12 @@ from __future__ import annotations
 from collections.abc import Mapping
 from typing import Any
 
-from simian_army.core import marks
-from simian_army.core.errors import Conflict, Refused
-from simian_army.core.kubernetes.containers import long_running_containers
-from simian_army.core.model import Evidence, Fault, Json, Mark
-from simian_army.core.params import Param, read_params
-from simian_army.core.text import counted
+from simian_army.core.model import marks
+from simian_army.core.model.entities import Evidence, Fault, Json, Mark
+from simian_army.core.model.kubernetes.containers import long_running_containers
+from simian_army.core.model.params import Param, read_params
+from simian_army.core.util.errors import Conflict, Refused
+from simian_army.core.util.text import counted
 from simian_army.faults.kubernetes.common.base import KubernetesFault, allow
 from simian_army.faults.kubernetes.common.containers import container_spec, container_status, expect_restarted
 from simian_army.faults.kubernetes.common.objects import is_terminating, items_at, read_unmarked, value_at

@@ -5,12 +5,12 @@ from __future__ import annotations
 from contextlib import suppress
 from typing import Any, ClassVar
 
-from simian_army.core import marks
-from simian_army.core.errors import Conflict, Gone, Refused
 from simian_army.core.fault_options import NOBODY, Permission
-from simian_army.core.model import Evidence, Fault, Json, Mark, Target
-from simian_army.core.ports.kubernetes import KubernetesResiliencePort
-from simian_army.core.resilience.names import CLEANUP_GRACE, POD_PREFIX, TEST_POD
+from simian_army.core.model import marks
+from simian_army.core.model.entities import Evidence, Fault, Json, Mark, Target
+from simian_army.core.model.resilience.names import CLEANUP_GRACE, POD_PREFIX, TEST_POD
+from simian_army.core.plugins.ports.kubernetes import KubernetesResiliencePort
+from simian_army.core.util.errors import Conflict, Gone, Refused
 from simian_army.faults.kubernetes.common.base import KubernetesFault, allow
 from simian_army.faults.kubernetes.common.created_object import CreatedObject
 from simian_army.faults.kubernetes.common.objects import is_terminating

@@ -4,10 +4,10 @@ from __future__ import annotations
 
 from typing import Any
 
-from simian_army.core.errors import Conflict, PlatformError, Refused
 from simian_army.core.fault_options import BLAST_RADIUS
-from simian_army.core.model import Evidence, Fault, Json, Mark, Selector, Target
-from simian_army.core.params import read_params
+from simian_army.core.model.entities import Evidence, Fault, Json, Mark, Selector, Target
+from simian_army.core.model.params import read_params
+from simian_army.core.util.errors import Conflict, PlatformError, Refused
 from simian_army.faults.kubernetes.common.base import MomentaryFault, allow
 from simian_army.faults.kubernetes.common.objects import read_target, set_value, value_at
 from simian_army.faults.kubernetes.common.pods import pods_of_workload

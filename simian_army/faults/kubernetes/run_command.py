@@ -2,10 +2,10 @@
 
 from __future__ import annotations
 
-from simian_army.core.errors import Refused, Unknown
-from simian_army.core.model import Evidence, Fault, Json, Mark
-from simian_army.core.params import Param, read_params
-from simian_army.core.ports.kubernetes import CommandResult, KubernetesExecPort
+from simian_army.core.model.entities import Evidence, Fault, Json, Mark
+from simian_army.core.model.params import Param, read_params
+from simian_army.core.plugins.ports.kubernetes import CommandResult, KubernetesExecPort
+from simian_army.core.util.errors import Refused, Unknown
 from simian_army.faults.kubernetes.common.containers import Container, ExecFault, find_container
 
 _MAX_RESULTS = 100

@@ -3,13 +3,13 @@
 from __future__ import annotations
 
 from simian_army import copies
-from simian_army.core.amounts import Amount
-from simian_army.core.errors import PlatformError, Refused, Unknown
 from simian_army.core.fault_options import BLAST_RADIUS
-from simian_army.core.model import Evidence, Fault, Json, Mark, Selector, Target
-from simian_army.core.params import Param, read_params
-from simian_army.core.ports.kubernetes import KubernetesNearPort
-from simian_army.core.reasons import Code
+from simian_army.core.model.entities import Evidence, Fault, Json, Mark, Selector, Target
+from simian_army.core.model.params import Param, read_params
+from simian_army.core.model.reasons import Code
+from simian_army.core.plugins.ports.kubernetes import KubernetesNearPort
+from simian_army.core.util.amounts import Amount
+from simian_army.core.util.errors import PlatformError, Refused, Unknown
 from simian_army.faults.kubernetes.common.base import allow
 from simian_army.faults.kubernetes.common.field_change import (
     OWNERS,

@@ -5,14 +5,14 @@ from __future__ import annotations
 from collections.abc import Mapping, Sequence
 from typing import Any
 
-from simian_army.core import marks
-from simian_army.core.errors import Refused, SimianError
-from simian_army.core.marks import MARKED_OBJECTS, undo_of_marked_objects
-from simian_army.core.model import Evidence, Fault, Json, Mark, Selector, Target
-from simian_army.core.params import Param, read_params
-from simian_army.core.partial_drains import DrainedArea
-from simian_army.core.reasons import Code
-from simian_army.core.values import replace
+from simian_army.core.model import marks
+from simian_army.core.model.entities import Evidence, Fault, Json, Mark, Selector, Target
+from simian_army.core.model.marks import MARKED_OBJECTS, undo_of_marked_objects
+from simian_army.core.model.params import Param, read_params
+from simian_army.core.model.partial_drains import DrainedArea
+from simian_army.core.model.reasons import Code
+from simian_army.core.util.errors import Refused, SimianError
+from simian_army.core.util.values import replace
 from simian_army.faults.kubernetes.common.base import allow
 from simian_army.faults.kubernetes.common.evictions import (
     GRACE,

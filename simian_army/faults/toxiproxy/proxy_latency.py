@@ -5,11 +5,10 @@ from __future__ import annotations
 from collections.abc import Iterator, Mapping, Sequence
 from typing import ClassVar
 
-from simian_army.core.errors import Gone, Refused
-from simian_army.core.model import Evidence, Fault, Json, Mark, Selector
-from simian_army.core.params import Params, read_params
-from simian_army.core.pass_criteria import PassCriteria
-from simian_army.core.ports.toxiproxy import (
+from simian_army.core.evidence.pass_criteria import PassCriteria
+from simian_army.core.model.entities import Evidence, Fault, Json, Mark, Selector
+from simian_army.core.model.params import Params, read_params
+from simian_army.core.plugins.ports.toxiproxy import (
     PARAMS,
     ToxiproxyPort,
     amounts_from_params,
@@ -18,7 +17,8 @@ from simian_army.core.ports.toxiproxy import (
     toxic_warnings,
     toxics_from_params,
 )
-from simian_army.core.values import Value
+from simian_army.core.util.errors import Gone, Refused
+from simian_army.core.util.values import Value
 from simian_army.faults.pass_criteria import toxic_latency
 
 OURS = "simian-"

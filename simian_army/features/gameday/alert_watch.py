@@ -6,8 +6,8 @@ import threading
 
 from msgspec import Struct, field
 
-from simian_army.core.clock import Clock
-from simian_army.core.values import replace
+from simian_army.core.util.clock import Clock
+from simian_army.core.util.values import replace
 from simian_army.measuring import sampling
 from simian_army.results.alerts import ExpectedAlert
 from simian_army.results.measurements import Answer, Measure

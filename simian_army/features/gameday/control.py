@@ -6,11 +6,11 @@ from collections.abc import Iterator
 
 from simian_army.actions.open_days import how_to_resume
 from simian_army.app.day_locks import DayLocks
-from simian_army.core.errors import Refused
-from simian_army.core.payloads.game_days import OrderData
-from simian_army.core.reasons import Code, Reason
-from simian_army.core.text import one_line
-from simian_army.core.values import Value
+from simian_army.core.events.payloads.game_days import OrderData
+from simian_army.core.model.reasons import Code, Reason
+from simian_army.core.util.errors import Refused
+from simian_army.core.util.text import one_line
+from simian_army.core.util.values import Value
 from simian_army.features.gameday.log import GameDayLog
 from simian_army.results.game_day_progress import (
     FOR_RESUME,

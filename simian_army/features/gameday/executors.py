@@ -17,15 +17,15 @@ from simian_army.agent.approvals import POLL_INTERVAL as APPROVALS_INTERVAL
 from simian_army.agent.client import AgentClient, AgentWatch
 from simian_army.agent.game_day_steps import Step
 from simian_army.app.context import Context
-from simian_army.core.clock import Clock, wait_until
-from simian_army.core.errors import LedgerError, PlatformError
-from simian_army.core.events import Phase
-from simian_army.core.payloads.faults import IntentData
-from simian_army.core.payloads.fleet import RequestData
-from simian_army.core.payloads.runs import FailureData
-from simian_army.core.protocols import ConfiguredMonkey
-from simian_army.core.reasons import Reason
-from simian_army.core.values import replace
+from simian_army.core.events.event import Phase
+from simian_army.core.events.payloads.faults import IntentData
+from simian_army.core.events.payloads.fleet import RequestData
+from simian_army.core.events.payloads.runs import FailureData
+from simian_army.core.model.reasons import Reason
+from simian_army.core.plugins.protocols import ConfiguredMonkey
+from simian_army.core.util.clock import Clock, wait_until
+from simian_army.core.util.errors import LedgerError, PlatformError
+from simian_army.core.util.values import replace
 from simian_army.engine.engine import Engine
 from simian_army.engine.find import find_candidates
 from simian_army.engine.hold import FaultHolder

@@ -7,9 +7,9 @@ from datetime import datetime, timedelta
 
 from msgspec import Struct, field
 
-from simian_army.core.events import AuditEvent, Phase
-from simian_army.core.payloads.game_days import GameDayData, PlannedStep
-from simian_army.core.text import span
+from simian_army.core.events.event import AuditEvent, Phase
+from simian_army.core.events.payloads.game_days import GameDayData, PlannedStep
+from simian_army.core.util.text import span
 from simian_army.features.gameday.log import GameDayLog
 from simian_army.results.game_day_progress import FOR_TIME, STEP_STARTED, GameDayProgress
 from simian_army.results.running import Wait

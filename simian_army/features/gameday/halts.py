@@ -8,10 +8,10 @@ from __future__ import annotations
 
 from msgspec import Struct, field
 
-from simian_army.core.backends import Ledger
-from simian_army.core.events import Phase
-from simian_army.core.model import Halt
-from simian_army.core.payloads.fleet import HaltData
+from simian_army.core.events.backends import Ledger
+from simian_army.core.events.event import Phase
+from simian_army.core.events.payloads.fleet import HaltData
+from simian_army.core.model.entities import Halt
 from simian_army.results.authors import author_of
 from simian_army.results.game_day_progress import GameDayProgress
 from simian_army.results.game_days import HALTED

@@ -15,15 +15,15 @@ from typing import cast
 
 from simian_army.agent.game_day_steps import GameDayPlan
 from simian_army.app.day_locks import DayLocks
-from simian_army.core.backends import Ledger
-from simian_army.core.errors import LedgerError, UsageError
-from simian_army.core.events import Phase
-from simian_army.core.ledger_outage import LedgerOutage
-from simian_army.core.payloads.game_days import DayStartData
-from simian_army.core.printed_commands import simian
-from simian_army.core.threads import PeriodicTask
-from simian_army.core.values import Value, replace
-from simian_army.core.waivers import Waiver
+from simian_army.core.events.backends import Ledger
+from simian_army.core.events.event import Phase
+from simian_army.core.events.ledger_outage import LedgerOutage
+from simian_army.core.events.payloads.game_days import DayStartData
+from simian_army.core.model.waivers import Waiver
+from simian_army.core.util.errors import LedgerError, UsageError
+from simian_army.core.util.printed_commands import simian
+from simian_army.core.util.threads import PeriodicTask
+from simian_army.core.util.values import Value, replace
 from simian_army.features.gameday.halts import HaltHistory
 from simian_army.features.gameday.log import AlreadyLed, GameDayLog
 from simian_army.features.gameday.patient_ledger import PatientLedger

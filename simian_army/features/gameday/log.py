@@ -14,18 +14,15 @@ from datetime import datetime, timedelta
 from hashlib import sha256
 
 from simian_army.agent.game_day_steps import GameDayPlan, Step
-from simian_army.core.alerts import AlertResult
-from simian_army.core.approvals import deny_pending
-from simian_army.core.backends import Ledger
-from simian_army.core.errors import AlreadyThere, SimianError
-from simian_army.core.events import (
+from simian_army.core.events.approvals import deny_pending
+from simian_army.core.events.backends import Ledger
+from simian_army.core.events.event import (
     AuditEvent,
     EventFactory,
     Phase,
     Run,
 )
-from simian_army.core.fault_evidence import Release
-from simian_army.core.payloads.game_days import (
+from simian_army.core.events.payloads.game_days import (
     DayEndData,
     DayStartData,
     GameDayData,
@@ -35,8 +32,11 @@ from simian_army.core.payloads.game_days import (
     StepStartData,
     WaitData,
 )
-from simian_army.core.reasons import Code, Reason
-from simian_army.core.values import Value
+from simian_army.core.evidence.alerts import AlertResult
+from simian_army.core.evidence.fault_evidence import Release
+from simian_army.core.model.reasons import Code, Reason
+from simian_army.core.util.errors import AlreadyThere, SimianError
+from simian_army.core.util.values import Value
 from simian_army.results.game_day_progress import (
     ALL_INJECTED,
     DAY_ENDED,

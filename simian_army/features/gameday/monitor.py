@@ -12,11 +12,11 @@ from collections.abc import Callable, Sequence
 
 from msgspec import Struct, field
 
-from simian_army.core.clock import Clock
-from simian_army.core.events import AuditEvent, Phase
-from simian_army.core.fault_evidence import ProbeEvidence
-from simian_army.core.payloads.faults import IntentData
-from simian_army.core.values import replace
+from simian_army.core.events.event import AuditEvent, Phase
+from simian_army.core.events.payloads.faults import IntentData
+from simian_army.core.evidence.fault_evidence import ProbeEvidence
+from simian_army.core.util.clock import Clock
+from simian_army.core.util.values import replace
 from simian_army.measuring import sampling
 from simian_army.measuring.sampling import SteadyStateRecord
 from simian_army.measuring.stored_timelines import find_milestones, read_timeline

@@ -8,10 +8,10 @@ from typing import Any
 
 from msgspec import Struct
 
-from simian_army.core.backends import Ledger
-from simian_army.core.errors import LedgerError
-from simian_army.core.events import AuditEvent
-from simian_army.core.ledger_outage import LedgerOutage
+from simian_army.core.events.backends import Ledger
+from simian_army.core.events.event import AuditEvent
+from simian_army.core.events.ledger_outage import LedgerOutage
+from simian_army.core.util.errors import LedgerError
 
 
 class PatientLedger(Struct):

@@ -6,10 +6,10 @@ from collections.abc import Sequence
 from contextlib import suppress
 from functools import partial
 
-from simian_army.core.errors import AlreadyThere
-from simian_army.core.fault_evidence import FaultEvidence, ProbeEvidence
-from simian_army.core.severity import CLEAN, is_bad_outcome
-from simian_army.core.values import replace
+from simian_army.core.events.severity import CLEAN, is_bad_outcome
+from simian_army.core.evidence.fault_evidence import FaultEvidence, ProbeEvidence
+from simian_army.core.util.errors import AlreadyThere
+from simian_army.core.util.values import replace
 from simian_army.features.gameday.log import GameDayLog
 from simian_army.features.gameday.monitor import SteadyStateMonitor
 from simian_army.results.outcomes import fault_id, revise

@@ -8,9 +8,9 @@ from datetime import datetime, timedelta
 from msgspec import Struct, field
 
 from simian_army.agent.game_day_steps import Step
-from simian_army.core.attempts import Attempt
-from simian_army.core.events import Phase, Run
-from simian_army.core.values import replace
+from simian_army.core.events.attempts import Attempt
+from simian_army.core.events.event import Phase, Run
+from simian_army.core.util.values import replace
 from simian_army.engine.context import EngineContext
 from simian_army.engine.model import CheckedFault
 from simian_army.forecast.ledger import WHOLE, attempt_of

@@ -9,12 +9,12 @@ from math import inf
 from simian_army.actions.open_days import open_days
 from simian_army.actions.report import read_views
 from simian_army.app.context import Context
-from simian_army.core.events import AuditEvent, Phase
-from simian_army.core.payloads.game_days import GameDayData, PlannedStep, WaitData
-from simian_army.core.payloads.older_keys import STATES
-from simian_army.core.payloads.results import SteadyStateData
-from simian_army.core.times import TimeForm, format_time
-from simian_army.core.values import replace
+from simian_army.core.events.event import AuditEvent, Phase
+from simian_army.core.events.payloads.game_days import GameDayData, PlannedStep, WaitData
+from simian_army.core.events.payloads.older_keys import STATES
+from simian_army.core.events.payloads.results import SteadyStateData
+from simian_army.core.util.times import TimeForm, format_time
+from simian_army.core.util.values import replace
 from simian_army.features.gameday.log import GameDayLog
 from simian_army.report.model import STATUS_OF_KIND, WHOLE_DAY, Report, Section, worst
 from simian_army.report.runs import (

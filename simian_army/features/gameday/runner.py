@@ -6,9 +6,9 @@ from datetime import timedelta
 
 from msgspec import Struct
 
-from simian_army.core.errors import LedgerError
-from simian_army.core.ledger_outage import ledger_gone
-from simian_army.core.payloads.game_days import DayEndData
+from simian_army.core.events.ledger_outage import ledger_gone
+from simian_army.core.events.payloads.game_days import DayEndData
+from simian_army.core.util.errors import LedgerError
 from simian_army.features.gameday.running_steps import DAY, Ending, RunningSteps, not_reverted
 from simian_army.features.gameday.waits import DEFAULT_PATIENCE, Waiter
 from simian_army.results.game_day_progress import REPEAT, SKIP, GameDayProgress

@@ -13,15 +13,15 @@ from typing import Protocol
 from msgspec import Struct, field
 
 from simian_army.agent.game_day_steps import GameDayPlan, Step
-from simian_army.core.alerts import AlertResult
-from simian_army.core.clock import Clock
-from simian_army.core.errors import LedgerError, SimianError
-from simian_army.core.events import Phase
-from simian_army.core.fault_evidence import Release
-from simian_army.core.printed_commands import simian
-from simian_army.core.reasons import NO_REASON, Code, Reason
-from simian_army.core.severity import BAD
-from simian_army.core.threads import in_background
+from simian_army.core.events.event import Phase
+from simian_army.core.events.severity import BAD
+from simian_army.core.evidence.alerts import AlertResult
+from simian_army.core.evidence.fault_evidence import Release
+from simian_army.core.model.reasons import NO_REASON, Code, Reason
+from simian_army.core.util.clock import Clock
+from simian_army.core.util.errors import LedgerError, SimianError
+from simian_army.core.util.printed_commands import simian
+from simian_army.core.util.threads import in_background
 from simian_army.features.gameday.alert_watch import AlertWatch
 from simian_army.features.gameday.halts import HaltHistory
 from simian_army.features.gameday.log import AlreadyLed, GameDayLog, NewOrder

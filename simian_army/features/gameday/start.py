@@ -17,10 +17,10 @@ from simian_army.agent.temporary_monkeys import monkey_for_step
 from simian_army.app.build import build_app
 from simian_army.app.context import Context
 from simian_army.config.gameday import missing_targets
-from simian_army.core.errors import UsageError
-from simian_army.core.model import Selector, Target
-from simian_army.core.payloads.fleet import RequestData
-from simian_army.core.printed_commands import simian
+from simian_army.core.events.payloads.fleet import RequestData
+from simian_army.core.model.entities import Selector, Target
+from simian_army.core.util.errors import UsageError
+from simian_army.core.util.printed_commands import simian
 from simian_army.engine.find import find_and_warn, find_selected
 from simian_army.features.gameday.build import find_later_releases, open_steady_states
 from simian_army.features.gameday.executors import AgentExecutor, LocalExecutor

@@ -11,17 +11,17 @@ from simian_army.agent.game_day_steps import Step
 from simian_army.agent.temporary_monkeys import monkey_for_step
 from simian_army.app.resilience.weaknesses import find_weaknesses
 from simian_army.config.safety import Safety
-from simian_army.core.errors import Refused, UsageError
-from simian_army.core.kubernetes.label_selectors import compile_query
-from simian_army.core.kubernetes.workload_facts import PLACEMENT, PastFault, history_of, placement_of
-from simian_army.core.model import Decision, Finding, Selector, Target
-from simian_army.core.optional_methods import needs_of
-from simian_army.core.plugins import pick
-from simian_army.core.printed_commands import simian
-from simian_army.core.protocols import ConfiguredMonkey, Platform
-from simian_army.core.targets import NamedScope, find_by_name, resolve
-from simian_army.core.text import age
-from simian_army.core.values import Value, replace
+from simian_army.core.model.entities import Decision, Finding, Selector, Target
+from simian_army.core.model.kubernetes.label_selectors import compile_query
+from simian_army.core.model.kubernetes.workload_facts import PLACEMENT, PastFault, history_of, placement_of
+from simian_army.core.model.targets import NamedScope, find_by_name, resolve
+from simian_army.core.plugins.discovery import pick
+from simian_army.core.plugins.optional_methods import needs_of
+from simian_army.core.plugins.protocols import ConfiguredMonkey, Platform
+from simian_army.core.util.errors import Refused, UsageError
+from simian_army.core.util.printed_commands import simian
+from simian_army.core.util.text import age
+from simian_army.core.util.values import Value, replace
 from simian_army.engine.confinement import search_around
 from simian_army.engine.conformity.history import add_history, read_faults
 from simian_army.engine.context import EngineContext

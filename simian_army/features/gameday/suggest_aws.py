@@ -6,10 +6,10 @@ from collections.abc import Iterator, Sequence
 from datetime import timedelta
 
 from simian_army.agent.game_day_steps import Step
-from simian_army.core.errors import UsageError
-from simian_army.core.model import Selector, Target
-from simian_army.core.protocols import Platform
-from simian_army.core.targets import NamedScope, find_by_name, group_label, group_names, is_called, resolve
+from simian_army.core.model.entities import Selector, Target
+from simian_army.core.model.targets import NamedScope, find_by_name, group_label, group_names, is_called, resolve
+from simian_army.core.plugins.protocols import Platform
+from simian_army.core.util.errors import UsageError
 from simian_army.features.gameday.suggested_steps import HOLD, SuggestedStep, find_readable
 from simian_army.platforms.aws.fis.template import DEFINITION, KIND, Template
 

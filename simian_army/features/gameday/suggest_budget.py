@@ -12,9 +12,9 @@ from msgspec import Struct, field
 from simian_army.agent.game_day_steps import Step
 from simian_army.agent.temporary_monkeys import monkey_for_step
 from simian_army.config.safety import Safety
-from simian_army.core.model import Decision, Fault
-from simian_army.core.values import Value, replace
-from simian_army.core.waivers import COOLDOWN, Waiver
+from simian_army.core.model.entities import Decision, Fault
+from simian_army.core.model.waivers import COOLDOWN, Waiver
+from simian_army.core.util.values import Value, replace
 from simian_army.engine.check import check_fault
 from simian_army.engine.context import EngineContext
 from simian_army.engine.find import FoundCandidates, find_candidates

@@ -8,17 +8,17 @@ from collections.abc import Iterator, Mapping, Sequence
 from datetime import timedelta
 
 from simian_army.agent.game_day_steps import Step
-from simian_army.core.errors import PlatformError
-from simian_army.core.kubernetes.workload_facts import PastFault
-from simian_army.core.log import warn
-from simian_army.core.manual_pages import manual_page
-from simian_army.core.model import Selector, Target
-from simian_army.core.payloads.older_keys import EXPECTATIONS
-from simian_army.core.printed_commands import simian
-from simian_army.core.protocols import Platform
-from simian_army.core.targets import group_names
-from simian_army.core.values import Value
-from simian_army.core.waivers import waive_options
+from simian_army.core.events.payloads.older_keys import EXPECTATIONS
+from simian_army.core.model.entities import Selector, Target
+from simian_army.core.model.kubernetes.workload_facts import PastFault
+from simian_army.core.model.targets import group_names
+from simian_army.core.model.waivers import waive_options
+from simian_army.core.plugins.protocols import Platform
+from simian_army.core.util.errors import PlatformError
+from simian_army.core.util.log import warn
+from simian_army.core.util.manual_pages import manual_page
+from simian_army.core.util.printed_commands import simian
+from simian_army.core.util.values import Value
 from simian_army.results.model import INJECTED
 from simian_army.terminal.output import wrap_text
 

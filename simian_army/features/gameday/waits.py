@@ -7,10 +7,10 @@ from datetime import datetime, timedelta
 
 from msgspec import Struct
 
-from simian_army.core.errors import LedgerError
-from simian_army.core.model import Halt
-from simian_army.core.reasons import Code, Reason
-from simian_army.core.text import span
+from simian_army.core.model.entities import Halt
+from simian_army.core.model.reasons import Code, Reason
+from simian_army.core.util.errors import LedgerError
+from simian_army.core.util.text import span
 from simian_army.features.gameday.running_steps import POLL_INTERVAL, Ending, RunningSteps, not_reverted
 from simian_army.results.game_day_progress import FOR_PERSON, FOR_RESUME, FOR_TIME
 from simian_army.results.game_days import CUT_SHORT, HALTED, UNANSWERED

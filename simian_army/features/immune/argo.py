@@ -16,9 +16,9 @@ from threading import Event
 from typing import Any
 
 from simian_army.agent.revisions import ARGO_HASH, DEPLOYMENT, kept_revisions
-from simian_army.core.errors import Conflict, Refused, SimianError
-from simian_army.core.model import Json, Target
-from simian_army.core.values import replace
+from simian_army.core.model.entities import Json, Target
+from simian_army.core.util.errors import Conflict, Refused, SimianError
+from simian_army.core.util.values import replace
 from simian_army.faults.kubernetes.common.objects import value_at
 from simian_army.features.immune.leftovers import check_rollback
 from simian_army.features.immune.rollback import (

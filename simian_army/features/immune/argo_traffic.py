@@ -3,8 +3,8 @@
 from __future__ import annotations
 
 from simian_army.agent.revisions import kept_revisions, pod_hash_of
-from simian_army.core.errors import SimianError
-from simian_army.core.model import Json
+from simian_army.core.model.entities import Json
+from simian_army.core.util.errors import SimianError
 from simian_army.features.immune.argo import check_is_newest, is_under_way
 from simian_army.features.immune.rollouts import Rollout
 from simian_army.platforms.kubernetes.facts import at, items_at

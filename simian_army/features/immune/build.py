@@ -15,8 +15,8 @@ from simian_army.app.build import App
 from simian_army.app.probes import ProbeFactory
 from simian_army.config.changes import SecretReader
 from simian_army.config.immune import HookSection
-from simian_army.core.log import secret_masker
-from simian_army.core.model import Selector
+from simian_army.core.model.entities import Selector
+from simian_army.core.util.log import secret_masker
 from simian_army.features.immune.hook import Hook
 from simian_army.features.immune.response import Responder
 from simian_army.features.immune.rollouts import MonkeyGroups, RolloutSteadyState, selecting

@@ -7,9 +7,9 @@ from typing import TYPE_CHECKING
 
 from simian_army.agent.revisions import ARGO, RevisionReader
 from simian_army.app.agent import revision_reader
-from simian_army.core.errors import SimianError
-from simian_army.core.model import ASKED, NOTE, Evidence, Target
-from simian_army.core.text import join_first, span
+from simian_army.core.model.entities import ASKED, NOTE, Evidence, Target
+from simian_army.core.util.errors import SimianError
+from simian_army.core.util.text import join_first, span
 from simian_army.features.immune.build import rollout_settings
 from simian_army.features.immune.rollback import OPT_IN, has_opted_in
 from simian_army.features.immune.rollouts import RolloutSteadyState, steady_state_for, workloads_to_watch

@@ -11,9 +11,9 @@ from http import HTTPStatus
 from http.client import responses
 from threading import Event
 
-from simian_army.core.errors import PlatformError
-from simian_army.core.model import Json
-from simian_army.core.values import Value
+from simian_army.core.model.entities import Json
+from simian_army.core.util.errors import PlatformError
+from simian_army.core.util.values import Value
 from simian_army.platforms.probe_server import ProbeServer
 
 EVENT_TYPE = "simian-army-revert"

@@ -8,9 +8,9 @@ from __future__ import annotations
 
 from collections.abc import Iterator
 
-from simian_army.core.errors import PlatformError, Refused
-from simian_army.core.model import Json
-from simian_army.core.text import join_first, one_line
+from simian_army.core.model.entities import Json
+from simian_army.core.util.errors import PlatformError, Refused
+from simian_army.core.util.text import join_first, one_line
 from simian_army.faults.kubernetes.common.objects import value_at
 from simian_army.platforms.kubernetes.facts import at, items_at
 from simian_army.platforms.kubernetes.platform import Kubernetes

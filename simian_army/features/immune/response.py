@@ -10,14 +10,14 @@ from functools import partial
 from itertools import chain
 
 from simian_army.agent.revisions import ARGO
-from simian_army.core.errors import AlreadyThere, Refused, SimianError
-from simian_army.core.model import Json
-from simian_army.core.payloads.base import AnyData
-from simian_army.core.payloads.findings import FindingData
-from simian_army.core.payloads.results import CaseRow, ReleaseRow
-from simian_army.core.printed_commands import kubectl
-from simian_army.core.text import one_line
-from simian_army.core.values import Value, replace
+from simian_army.core.events.payloads.base import AnyData
+from simian_army.core.events.payloads.findings import FindingData
+from simian_army.core.events.payloads.results import CaseRow, ReleaseRow
+from simian_army.core.model.entities import Json
+from simian_army.core.util.errors import AlreadyThere, Refused, SimianError
+from simian_army.core.util.printed_commands import kubectl
+from simian_army.core.util.text import one_line
+from simian_army.core.util.values import Value, replace
 from simian_army.engine.context import EngineContext
 from simian_army.faults.kubernetes.common.gitops import deployer_of
 from simian_army.features.immune import argo

@@ -6,9 +6,9 @@ from collections.abc import Callable, Mapping
 from typing import Any
 
 from simian_army.agent.revisions import DAEMONSET, DEPLOYMENT, NUMBERS, Kept, kept_revisions
-from simian_army.core.errors import PlatformError, Refused
-from simian_army.core.model import Json, Target
-from simian_army.core.values import Value
+from simian_army.core.model.entities import Json, Target
+from simian_army.core.util.errors import PlatformError, Refused
+from simian_army.core.util.values import Value
 from simian_army.faults.kubernetes.common.field_owners import restore_all_owners
 from simian_army.faults.kubernetes.common.objects import set_value, value_at
 from simian_army.features.immune.leftovers import LAST_APPLIED, check_rollback

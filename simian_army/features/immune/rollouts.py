@@ -10,11 +10,11 @@ from collections.abc import Callable, Mapping, Sequence
 from msgspec import Struct, field
 
 from simian_army.agent.revisions import ABORTED, ARGO, DEPLOYMENT, Release, Revision
-from simian_army.core.errors import PlatformError
-from simian_army.core.kubernetes.label_selectors import selector_to_query
-from simian_army.core.model import Selector, Target
-from simian_army.core.protocols import ConfiguredMonkey
-from simian_army.core.values import Value
+from simian_army.core.model.entities import Selector, Target
+from simian_army.core.model.kubernetes.label_selectors import selector_to_query
+from simian_army.core.plugins.protocols import ConfiguredMonkey
+from simian_army.core.util.errors import PlatformError
+from simian_army.core.util.values import Value
 from simian_army.engine.conformity.pod_monkeys import matcher_of
 from simian_army.engine.context import EngineContext
 from simian_army.engine.screen import screen_targets

@@ -22,14 +22,14 @@ from msgspec import Struct, field
 
 from simian_army.agent.progress import Progress
 from simian_army.agent.revisions import ARGO, Revision, RevisionReader
-from simian_army.core.errors import PlatformError
-from simian_army.core.events import AuditEvent, Phase, Run
-from simian_army.core.fault_events import fault_of, subjects_data
-from simian_army.core.model import Identity
-from simian_army.core.payloads.base import EventData
-from simian_army.core.payloads.results import OutcomeData, SteadyStateData
-from simian_army.core.subjects import Subject
-from simian_army.core.values import Value
+from simian_army.core.events.event import AuditEvent, Phase, Run
+from simian_army.core.events.fault_events import fault_of, subjects_data
+from simian_army.core.events.payloads.base import EventData
+from simian_army.core.events.payloads.results import OutcomeData, SteadyStateData
+from simian_army.core.model.entities import Identity
+from simian_army.core.model.tested_workloads import Subject
+from simian_army.core.util.errors import PlatformError
+from simian_army.core.util.values import Value
 from simian_army.engine.context import EngineContext
 from simian_army.engine.engine import Engine
 from simian_army.engine.select import run_id

@@ -7,13 +7,13 @@ from collections.abc import Iterable
 from msgspec import Struct, field
 
 from simian_army.agent.progress import Progress
-from simian_army.core.events import AuditEvent, Phase
-from simian_army.core.model import Target
-from simian_army.core.payloads.base import EventData
-from simian_army.core.payloads.findings import FindingData
-from simian_army.core.payloads.results import REVISED, CaseRow, OutcomeData
-from simian_army.core.severity import BAD
-from simian_army.core.values import replace
+from simian_army.core.events.event import AuditEvent, Phase
+from simian_army.core.events.payloads.base import EventData
+from simian_army.core.events.payloads.findings import FindingData
+from simian_army.core.events.payloads.results import REVISED, CaseRow, OutcomeData
+from simian_army.core.events.severity import BAD
+from simian_army.core.model.entities import Target
+from simian_army.core.util.values import replace
 from simian_army.features.immune.rollouts import Rollout
 from simian_army.measuring.sampling import SteadyStateRecord
 from simian_army.results.measurements import Answer

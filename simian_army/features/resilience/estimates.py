@@ -5,11 +5,11 @@ from __future__ import annotations
 from collections import defaultdict
 from collections.abc import Mapping, Sequence
 
-from simian_army.core.resilience.experiments import START, STOP, STOP_BUSY
-from simian_army.core.resilience.model import ResilienceTest
-from simian_army.core.resilience.names import STARTUP
-from simian_army.core.resilience.settings import OUTAGE
-from simian_army.core.values import Value
+from simian_army.core.model.resilience.experiments import START, STOP, STOP_BUSY
+from simian_army.core.model.resilience.model import ResilienceTest
+from simian_army.core.model.resilience.names import STARTUP
+from simian_army.core.model.resilience.settings import OUTAGE
+from simian_army.core.util.values import Value
 from simian_army.features.resilience.harness.messages import HTTP
 from simian_army.features.resilience.observations.outage import Trait
 from simian_army.features.resilience.planning.plan import Plan

@@ -6,19 +6,19 @@ from collections.abc import Callable
 from contextlib import suppress
 from functools import partial
 
-from simian_army.core.errors import Refused
-from simian_army.core.kubernetes.containers import MESH_PROXIES
-from simian_army.core.model import Evidence, Fault, Json, Mark
-from simian_army.core.params import read_params
-from simian_army.core.ports.kubernetes import KubernetesResiliencePort
-from simian_army.core.printed_commands import simian
-from simian_army.core.resilience.masking import masked_errors
-from simian_army.core.resilience.model import ResilienceReport
-from simian_army.core.resilience.names import DEPENDENCY, TEST_POD
-from simian_army.core.resilience.overlaps import FleetProgress
-from simian_army.core.resilience.routes import is_route_name
-from simian_army.core.text import quoted
-from simian_army.core.values import replace
+from simian_army.core.model.entities import Evidence, Fault, Json, Mark
+from simian_army.core.model.kubernetes.containers import MESH_PROXIES
+from simian_army.core.model.params import read_params
+from simian_army.core.model.resilience.masking import masked_errors
+from simian_army.core.model.resilience.model import ResilienceReport
+from simian_army.core.model.resilience.names import DEPENDENCY, TEST_POD
+from simian_army.core.model.resilience.overlaps import FleetProgress
+from simian_army.core.model.resilience.routes import is_route_name
+from simian_army.core.plugins.ports.kubernetes import KubernetesResiliencePort
+from simian_army.core.util.errors import Refused
+from simian_army.core.util.printed_commands import simian
+from simian_army.core.util.text import quoted
+from simian_army.core.util.values import replace
 from simian_army.faults.kubernetes.common.base import allow
 from simian_army.faults.kubernetes.common.pods import pod_user
 from simian_army.faults.kubernetes.latency.endpoint_users import is_balanced_directly

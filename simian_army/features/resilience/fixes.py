@@ -5,7 +5,7 @@ from __future__ import annotations
 import math
 from typing import ClassVar, Literal
 
-from simian_army.core.values import Value
+from simian_army.core.util.values import Value
 
 LOAD_BALANCERS = (
     "A cloud load balancer can send requests for much longer, often 25 to 70 s. To test and patch for that, add "

@@ -5,11 +5,11 @@ from __future__ import annotations
 from collections.abc import Iterator, Mapping, Sequence
 from typing import Any
 
-from simian_army.core.resilience.dependency_facts import Cell, DependencyFacts, Measurement, RouteFacts
-from simian_army.core.resilience.experiments import START, STOP, Experiment, ExperimentResult
-from simian_army.core.resilience.model import CheckResult, ResilienceTest, Weakness
-from simian_army.core.resilience.names import DEPENDENCY, SHUTDOWN, STARTUP
-from simian_army.core.values import Value, replace
+from simian_army.core.model.resilience.dependency_facts import Cell, DependencyFacts, Measurement, RouteFacts
+from simian_army.core.model.resilience.experiments import START, STOP, Experiment, ExperimentResult
+from simian_army.core.model.resilience.model import CheckResult, ResilienceTest, Weakness
+from simian_army.core.model.resilience.names import DEPENDENCY, SHUTDOWN, STARTUP
+from simian_army.core.util.values import Value, replace
 from simian_army.features.resilience.observations.outage import Outage
 from simian_army.features.resilience.observations.start_and_stop import Shutdown, Startup
 from simian_army.features.resilience.observations.usage import Usage

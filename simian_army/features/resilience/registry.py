@@ -9,8 +9,8 @@ from pkgutil import iter_modules
 from types import ModuleType
 from typing import TYPE_CHECKING, Any
 
-from simian_army.core.resilience.model import Weakness
-from simian_army.core.resilience.names import DEPENDENCY, SHUTDOWN, STARTUP
+from simian_army.core.model.resilience.model import Weakness
+from simian_army.core.model.resilience.names import DEPENDENCY, SHUTDOWN, STARTUP
 from simian_army.features.resilience import checks, failures
 from simian_army.features.resilience.verdicts.advice import Advice
 

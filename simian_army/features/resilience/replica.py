@@ -13,12 +13,12 @@ from typing import Protocol
 
 import msgspec
 
-from simian_army.core.clock import Clock
-from simian_army.core.conversion import create_decoder
-from simian_army.core.errors import PlatformError, Refused, SimianError
-from simian_army.core.resilience.model import Progress, VerifiedPatch
-from simian_army.core.resilience.nouns import POD, Nouns
-from simian_army.core.values import Value, replace
+from simian_army.core.model.resilience.model import Progress, VerifiedPatch
+from simian_army.core.model.resilience.nouns import POD, Nouns
+from simian_army.core.util.clock import Clock
+from simian_army.core.util.conversion import create_decoder
+from simian_army.core.util.errors import PlatformError, Refused, SimianError
+from simian_army.core.util.values import Value, replace
 from simian_army.features.resilience.fixes import Fix
 from simian_army.features.resilience.harness.messages import FORWARD, TICK, Headers, Request, Step, Tick
 from simian_army.features.resilience.observations.lifecycle import Lifecycle, Termination

@@ -13,11 +13,11 @@ from functools import partial
 
 from msgspec import Struct, field
 
-from simian_army.core.clock import Clock
-from simian_army.core.printed_commands import setting
-from simian_army.core.resilience.experiments import Experiment
-from simian_army.core.resilience.model import Progress, ResilienceReport, ResilienceTest
-from simian_army.core.values import replace
+from simian_army.core.model.resilience.experiments import Experiment
+from simian_army.core.model.resilience.model import Progress, ResilienceReport, ResilienceTest
+from simian_army.core.util.clock import Clock
+from simian_army.core.util.printed_commands import setting
+from simian_army.core.util.values import replace
 from simian_army.features.resilience.judging import result_of
 from simian_army.features.resilience.planning.discovery import Discovery
 from simian_army.features.resilience.planning.plan import Plan

@@ -4,11 +4,11 @@ from __future__ import annotations
 
 from collections.abc import Collection, Sequence
 
-from simian_army.core.errors import Refused
-from simian_army.core.resilience.experiments import START, STOP, STOP_BUSY
-from simian_army.core.resilience.model import ResilienceReport
-from simian_army.core.text import quoted, suggest_or_list
-from simian_army.core.values import replace
+from simian_army.core.model.resilience.experiments import START, STOP, STOP_BUSY
+from simian_army.core.model.resilience.model import ResilienceReport
+from simian_army.core.util.errors import Refused
+from simian_army.core.util.text import quoted, suggest_or_list
+from simian_army.core.util.values import replace
 from simian_army.features.resilience.estimates import expected_seconds, failure_seconds, failures_for
 from simian_army.features.resilience.observations.usage import Usage
 from simian_army.features.resilience.planning.plan import Plan

@@ -9,9 +9,9 @@ from pathlib import Path
 
 from msgspec import Struct, field
 
-from simian_army.core.clock import Clock
-from simian_army.core.resilience.model import Progress, ResilienceReport
-from simian_army.core.values import Value
+from simian_army.core.model.resilience.model import Progress, ResilienceReport
+from simian_army.core.util.clock import Clock
+from simian_army.core.util.values import Value
 from simian_army.features.resilience.planning.discovery import Discovery
 from simian_army.features.resilience.planning.plan import Plan
 from simian_army.features.resilience.replica import Replicas, Stopped

@@ -4,9 +4,9 @@ from __future__ import annotations
 
 from msgspec import structs
 
-from simian_army.core.causes import CauseCode, FailureCause
-from simian_army.core.events import BY_INJECT
-from simian_army.core.values import Value, replace
+from simian_army.core.events.event import BY_INJECT
+from simian_army.core.evidence.causes import CauseCode, FailureCause
+from simian_army.core.util.values import Value, replace
 from simian_army.features.summaries.texts import CAUSE_TEXTS, code_text
 from simian_army.features.summaries.workloads import Workload
 from simian_army.results.cause_advice import advice_for

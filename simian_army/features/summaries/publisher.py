@@ -14,14 +14,14 @@ from simian_army.app.fleet import Fleet
 from simian_army.app.screening import MonkeyScreening, combine, screen_workloads
 from simian_army.app.workload_history import WorkloadHistory
 from simian_army.app.workload_views import survey_halts, with_halts
-from simian_army.core.analyses import is_analysis
-from simian_army.core.errors import SimianError
-from simian_army.core.events import Phase
-from simian_army.core.log import warn
-from simian_army.core.patterns import Scopes
-from simian_army.core.protocols import ConfiguredMonkey
-from simian_army.core.targets import group_label
-from simian_army.core.values import replace
+from simian_army.core.events.analyses import is_analysis
+from simian_army.core.events.event import Phase
+from simian_army.core.model.targets import group_label
+from simian_army.core.plugins.protocols import ConfiguredMonkey
+from simian_army.core.util.errors import SimianError
+from simian_army.core.util.log import warn
+from simian_army.core.util.patterns import Scopes
+from simian_army.core.util.values import replace
 from simian_army.engine.context import EngineContext
 from simian_army.features.summaries.entries import to_entry
 from simian_army.features.summaries.texts import TEXTS

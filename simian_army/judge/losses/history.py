@@ -9,7 +9,7 @@ from collections.abc import Iterable, Sequence
 from datetime import datetime
 from typing import Literal, Protocol
 
-from simian_army.core.values import Value, replace
+from simian_army.core.util.values import Value, replace
 from simian_army.judge.differences import FURTHEST
 from simian_army.judge.model import Verdict
 

@@ -10,11 +10,11 @@ from typing import Literal
 
 import msgspec
 
-from simian_army.core.conversion import convert
-from simian_army.core.errors import UsageError
-from simian_army.core.files import lock_file, replace_file
-from simian_army.core.text import decode, one_line
-from simian_army.core.values import Value
+from simian_army.core.util.conversion import convert
+from simian_army.core.util.errors import UsageError
+from simian_army.core.util.files import lock_file, replace_file
+from simian_army.core.util.text import decode, one_line
+from simian_army.core.util.values import Value
 from simian_army.judge.losses.history import Entry, History
 
 LARGEST = 100_000_000

@@ -9,11 +9,11 @@ from typing import TYPE_CHECKING
 
 import msgspec
 
-from simian_army.core.conversion import convert
-from simian_army.core.errors import LedgerError
-from simian_army.core.events import AuditEvent, EventFactory, Phase
-from simian_army.core.payloads.fleet import ComparisonData
-from simian_army.core.values import Value
+from simian_army.core.events.event import AuditEvent, EventFactory, Phase
+from simian_army.core.events.payloads.fleet import ComparisonData
+from simian_army.core.util.conversion import convert
+from simian_army.core.util.errors import LedgerError
+from simian_army.core.util.values import Value
 from simian_army.judge.losses.history import MOST_ENTRIES, Entry, History, kept_entries
 
 if TYPE_CHECKING:

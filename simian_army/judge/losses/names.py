@@ -8,9 +8,9 @@ from __future__ import annotations
 import re
 from collections.abc import Sequence
 
-from simian_army.core.errors import UsageError
-from simian_army.core.text import MAX_NAME, quoted, suggest
-from simian_army.core.values import Value
+from simian_army.core.util.errors import UsageError
+from simian_army.core.util.text import MAX_NAME, quoted, suggest
+from simian_army.core.util.values import Value
 from simian_army.judge.losses.history import Entry, History
 from simian_army.judge.words import release_text
 

@@ -12,8 +12,8 @@ from itertools import takewhile
 from statistics import NormalDist
 from typing import Literal
 
-from simian_army.core.text import counted, join_first
-from simian_army.core.values import Value, replace
+from simian_army.core.util.text import counted, join_first
+from simian_army.core.util.values import Value, replace
 from simian_army.judge.conclusions import SURE
 from simian_army.judge.differences import FURTHEST_RATIO, in_units, margin
 from simian_army.judge.judge import judgement as judge_results

@@ -5,8 +5,8 @@ from __future__ import annotations
 import re
 from typing import Literal
 
-from simian_army.core.text import quoted, signed_text, typed
-from simian_army.core.values import Value
+from simian_army.core.util.text import quoted, signed_text, typed
+from simian_army.core.util.values import Value
 from simian_army.judge.model import Metric, Role
 
 _ALLOWANCE = r"([+-]?)([0-9]{1,15}(?:\.[0-9]{1,15})?)\s*(%?)"

@@ -8,7 +8,7 @@ from collections.abc import Iterable
 from datetime import UTC, datetime
 from typing import NamedTuple
 
-from simian_army.core.text import quoted, typed
+from simian_army.core.util.text import quoted, typed
 
 MAX_SECONDS = 1e11
 """The cut-off for guessing the unit of a Unix timestamp.

@@ -10,7 +10,7 @@ from collections.abc import Sequence
 
 from msgspec import Struct, field
 
-from simian_army.core.values import replace
+from simian_army.core.util.values import replace
 from simian_army.judge.differences import is_number
 from simian_army.judge.model import Judgement, MetricResult, Series
 

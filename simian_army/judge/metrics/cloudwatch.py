@@ -9,11 +9,11 @@ from typing import Any, ClassVar
 
 from botocore.utils import parse_timestamp
 
-from simian_army.core.clock import Clock, SystemClock
-from simian_army.core.errors import PlatformError, UsageError
-from simian_army.core.patterns import Scopes
-from simian_army.core.text import quoted
-from simian_army.core.values import Value, replace
+from simian_army.core.util.clock import Clock, SystemClock
+from simian_army.core.util.errors import PlatformError, UsageError
+from simian_army.core.util.patterns import Scopes
+from simian_army.core.util.text import quoted
+from simian_army.core.util.values import Value, replace
 from simian_army.judge.metrics.members import MEMBERS, Members
 from simian_army.judge.metrics.releases import Measured, Releases, read_releases
 from simian_army.judge.metrics.series import Buckets, ByLabels, without_gaps

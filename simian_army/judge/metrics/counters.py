@@ -10,7 +10,7 @@ import re
 from collections.abc import Callable, Iterable, Sequence
 from itertools import pairwise
 
-from simian_army.core.errors import UsageError
+from simian_army.core.util.errors import UsageError
 
 _TOTAL = r"(?<![\w:])[a-zA-Z_:][\w:]*_total\b"
 """Matches a counter's name, which ends in ``_total`` by Prometheus convention."""

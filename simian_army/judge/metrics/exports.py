@@ -6,8 +6,8 @@ import re
 from pathlib import Path
 from shlex import quote
 
-from simian_army.core.errors import UsageError
-from simian_army.core.values import Value
+from simian_army.core.util.errors import UsageError
+from simian_army.core.util.values import Value
 
 
 class Export(Value):

@@ -9,9 +9,9 @@ from collections.abc import Iterator, Mapping, Sequence
 from itertools import pairwise
 from pathlib import Path
 
-from simian_army.core.errors import UsageError
-from simian_army.core.text import counted, decimal_text, join_first, printable, quoted
-from simian_army.core.values import Value
+from simian_army.core.util.errors import UsageError
+from simian_army.core.util.text import counted, decimal_text, join_first, printable, quoted
+from simian_army.core.util.values import Value
 from simian_army.judge.metrics.cells import PLAIN, Unit
 from simian_army.judge.metrics.rows import MAX_VALUES
 from simian_army.judge.metrics.series import Buckets

@@ -6,9 +6,9 @@ import re
 from collections.abc import Iterable, Iterator
 from contextlib import suppress
 
-from simian_army.core.errors import UsageError
-from simian_army.core.text import quoted
-from simian_army.core.values import Value
+from simian_army.core.util.errors import UsageError
+from simian_army.core.util.text import quoted
+from simian_army.core.util.values import Value
 from simian_army.platforms.promql import Placeholder, Query, parse
 
 MEMBERS = "$members"

@@ -10,10 +10,10 @@ from typing import ClassVar
 import msgspec
 from msgspec import Struct
 
-from simian_army.core.conversion import create_decoder
-from simian_army.core.errors import PlatformError, UsageError
-from simian_army.core.text import quoted
-from simian_army.core.values import Value
+from simian_army.core.util.conversion import create_decoder
+from simian_army.core.util.errors import PlatformError, UsageError
+from simian_army.core.util.text import quoted
+from simian_army.core.util.values import Value
 from simian_army.judge.metrics.counters import raw_metrics
 from simian_army.judge.metrics.members import Members, fill_members, refuse_overlap
 from simian_army.judge.metrics.series import Buckets, ByLabels

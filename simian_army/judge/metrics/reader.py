@@ -8,7 +8,7 @@ from typing import Protocol
 
 from msgspec import Struct
 
-from simian_army.core.errors import SimianError
+from simian_army.core.util.errors import SimianError
 from simian_army.judge.metrics.members import Members
 from simian_army.judge.metrics.series import Buckets, ByLabels, Pair, pairs
 from simian_army.judge.model import Series

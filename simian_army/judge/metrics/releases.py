@@ -14,9 +14,9 @@ from shlex import quote
 from types import MappingProxyType
 from typing import TYPE_CHECKING
 
-from simian_army.core.errors import PlatformError, UsageError
-from simian_army.core.text import decimal_text
-from simian_army.core.values import Value, replace
+from simian_army.core.util.errors import PlatformError, UsageError
+from simian_army.core.util.text import decimal_text
+from simian_army.core.util.values import Value, replace
 from simian_army.judge.metrics.files import read_files
 from simian_army.judge.metrics.members import refuse_overlap
 from simian_army.judge.metrics.prometheus import find_counter, read_prometheus

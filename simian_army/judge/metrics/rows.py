@@ -12,8 +12,8 @@ from itertools import islice
 from pathlib import Path
 from typing import NamedTuple
 
-from simian_army.core.errors import UsageError
-from simian_army.core.text import counted, decode, typed
+from simian_army.core.util.errors import UsageError
+from simian_army.core.util.text import counted, decode, typed
 from simian_army.judge.metrics.cells import is_number
 from simian_army.judge.metrics.exports import reject_known_export
 from simian_army.judge.metrics.prometheus import parse_saved_response

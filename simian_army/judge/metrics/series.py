@@ -9,8 +9,8 @@ import math
 import re
 from collections.abc import Iterable, Iterator, Mapping, Sequence
 
-from simian_army.core.errors import UsageError
-from simian_army.core.values import Value
+from simian_army.core.util.errors import UsageError
+from simian_army.core.util.values import Value
 from simian_army.judge.metrics.members import MEMBERS
 from simian_army.judge.model import Series
 

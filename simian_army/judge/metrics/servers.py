@@ -7,9 +7,9 @@ import re
 from collections.abc import Sequence
 from urllib.parse import urlsplit
 
-from simian_army.core.clock import Clock
-from simian_army.core.errors import UsageError
-from simian_army.core.text import quoted
+from simian_army.core.util.clock import Clock
+from simian_army.core.util.errors import UsageError
+from simian_army.core.util.text import quoted
 from simian_army.platforms.probe_server import Credentials, ProbeServer, Sign
 
 TIMEOUT = 30.0

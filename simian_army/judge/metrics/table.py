@@ -8,9 +8,9 @@ from collections.abc import Mapping, Sequence
 from pathlib import Path
 from typing import NamedTuple
 
-from simian_army.core.errors import UsageError
-from simian_army.core.text import printable, quoted
-from simian_army.core.values import Value
+from simian_army.core.util.errors import UsageError
+from simian_army.core.util.text import printable, quoted
+from simian_army.core.util.values import Value
 from simian_army.judge.metrics.cells import EMPTY, Unit, decimal_marks, is_number, parse_quantity, parse_time
 from simian_army.judge.metrics.rows import EXAMPLE, Row, read_rows, time_columns
 

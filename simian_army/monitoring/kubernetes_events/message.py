@@ -5,18 +5,18 @@ from __future__ import annotations
 import hashlib
 from collections.abc import Callable, Collection, Iterable, Iterator, Mapping, Sequence
 
-from simian_army.core.callers import Caller
-from simian_army.core.events import ENDS, AuditEvent, Phase
-from simian_army.core.payloads.faults import EndData, IntentData
-from simian_army.core.payloads.results import OutcomeData
-from simian_army.core.ports.kubernetes import ObjectEvent
-from simian_army.core.printed_commands import for_others, simian, without_context
-from simian_army.core.reasons import Code
-from simian_army.core.spare import SPARE_ON
-from simian_army.core.targets import ObjectReference
-from simian_army.core.text import join_first, one_line
-from simian_army.core.times import format_time
-from simian_army.core.values import Value
+from simian_army.core.events.event import ENDS, AuditEvent, Phase
+from simian_army.core.events.payloads.faults import EndData, IntentData
+from simian_army.core.events.payloads.results import OutcomeData
+from simian_army.core.model.callers import Caller
+from simian_army.core.model.reasons import Code
+from simian_army.core.model.spared_days import SPARE_ON
+from simian_army.core.model.targets import ObjectReference
+from simian_army.core.plugins.ports.kubernetes import ObjectEvent
+from simian_army.core.util.printed_commands import for_others, simian, without_context
+from simian_army.core.util.text import join_first, one_line
+from simian_army.core.util.times import format_time
+from simian_army.core.util.values import Value
 from simian_army.results.explanation import Advice, Explanation
 from simian_army.results.failure_updates import FailureUpdate
 from simian_army.results.faults import fault_result

@@ -9,12 +9,12 @@ from itertools import chain
 
 from msgspec import Struct, field
 
-from simian_army.core.clock import Clock
-from simian_army.core.errors import Forbidden, Gone, LedgerError, Refused
-from simian_army.core.events import AuditEvent
-from simian_army.core.grouping import group_by
-from simian_army.core.log import warn
-from simian_army.core.ports.kubernetes import ObjectEvent
+from simian_army.core.events.event import AuditEvent
+from simian_army.core.plugins.ports.kubernetes import ObjectEvent
+from simian_army.core.util.clock import Clock
+from simian_army.core.util.errors import Forbidden, Gone, LedgerError, Refused
+from simian_army.core.util.grouping import group_by
+from simian_army.core.util.log import warn
 from simian_army.monitoring.kubernetes_events.message import (
     FindWorkloads,
     events_of_failures,

@@ -8,11 +8,11 @@ import ssl
 from collections.abc import Sequence
 from typing import Any
 
-from simian_army.core.errors import PlatformError
-from simian_army.core.protocols import FIXED, Notice
-from simian_army.core.text import one_line
-from simian_army.core.tls import patch_context_factory
-from simian_army.core.values import replace
+from simian_army.core.plugins.protocols import FIXED, Notice
+from simian_army.core.util.errors import PlatformError
+from simian_army.core.util.text import one_line
+from simian_army.core.util.tls import patch_context_factory
+from simian_army.core.util.values import replace
 
 _URL = re.compile(r"[a-zA-Z][a-zA-Z0-9+.-]{0,30}://\S+")
 _TITLE_MARKUP = 4  # the most characters that Apprise adds when it puts the title into a plain or Markdown body

@@ -10,18 +10,18 @@ from typing import NamedTuple
 
 from msgspec import Struct, field
 
-from simian_army.core.analyses import is_analysis
-from simian_army.core.clock import Clock
-from simian_army.core.events import AuditEvent, Phase, owners_by_workload
-from simian_army.core.log import warn
-from simian_army.core.patterns import is_any_of
-from simian_army.core.payloads.base import EventData
-from simian_army.core.payloads.faults import EndData, IntentData
-from simian_army.core.payloads.results import OutcomeData
-from simian_army.core.protocols import FIXED, Notice, Notifier
-from simian_army.core.run_requests import is_request_note
-from simian_army.core.severity import continuing_outages, is_bad_outcome, reports_preemption
-from simian_army.core.values import Value, replace
+from simian_army.core.events.analyses import is_analysis
+from simian_army.core.events.event import AuditEvent, Phase, owners_by_workload
+from simian_army.core.events.payloads.base import EventData
+from simian_army.core.events.payloads.faults import EndData, IntentData
+from simian_army.core.events.payloads.results import OutcomeData
+from simian_army.core.events.request_notes import is_request_note
+from simian_army.core.events.severity import continuing_outages, is_bad_outcome, reports_preemption
+from simian_army.core.plugins.protocols import FIXED, Notice, Notifier
+from simian_army.core.util.clock import Clock
+from simian_army.core.util.log import warn
+from simian_army.core.util.patterns import is_any_of
+from simian_army.core.util.values import Value, replace
 from simian_army.ledger.ledger import SqlLedger
 from simian_army.monitoring.notifications.message import (
     caller_notice,

@@ -10,23 +10,23 @@ import re
 from collections.abc import Iterator, Sequence
 from contextlib import suppress
 
-from simian_army.core.approvals import approval_key, from_event
-from simian_army.core.callers import MOST_NAMED
-from simian_army.core.causes import CauseCode
-from simian_army.core.events import AuditEvent, EventFactory, Phase, owners_by_workload, target_name
-from simian_army.core.payloads.base import AnyData, EventData
-from simian_army.core.payloads.faults import EndData, PendingData
-from simian_army.core.payloads.findings import ChangeData, FindingData
-from simian_army.core.payloads.fleet import ComparisonData
-from simian_army.core.payloads.results import AnalysisData, CaseRow, OutcomeData
-from simian_army.core.payloads.runs import AnnouncedWorkloadRow, AnnouncementData
-from simian_army.core.printed_commands import config_option, with_plugin
-from simian_army.core.protocols import Notice
-from simian_army.core.severity import severity_of
-from simian_army.core.spare import SPARE_ON
-from simian_army.core.text import join_first, one_line
-from simian_army.core.times import format_time
-from simian_army.core.values import replace
+from simian_army.core.events.approvals import approval_key, from_event
+from simian_army.core.events.event import AuditEvent, EventFactory, Phase, owners_by_workload, target_name
+from simian_army.core.events.payloads.base import AnyData, EventData
+from simian_army.core.events.payloads.faults import EndData, PendingData
+from simian_army.core.events.payloads.findings import ChangeData, FindingData
+from simian_army.core.events.payloads.fleet import ComparisonData
+from simian_army.core.events.payloads.results import AnalysisData, CaseRow, OutcomeData
+from simian_army.core.events.payloads.runs import AnnouncedWorkloadRow, AnnouncementData
+from simian_army.core.events.severity import severity_of
+from simian_army.core.evidence.causes import CauseCode
+from simian_army.core.model.callers import MOST_NAMED
+from simian_army.core.model.spared_days import SPARE_ON
+from simian_army.core.plugins.protocols import Notice
+from simian_army.core.util.printed_commands import config_option, with_plugin
+from simian_army.core.util.text import join_first, one_line
+from simian_army.core.util.times import format_time
+from simian_army.core.util.values import replace
 from simian_army.results.authors import author_of
 from simian_army.results.explanation import Advice, Explanation
 from simian_army.results.failure_updates import FailureUpdate

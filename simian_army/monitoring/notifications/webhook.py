@@ -6,9 +6,9 @@ from collections.abc import Mapping
 from functools import partial
 from http import HTTPStatus
 
-from simian_army.core.clock import SystemClock
-from simian_army.core.protocols import Notice
-from simian_army.core.text import DEFAULT_PORTS, split_url
+from simian_army.core.plugins.protocols import Notice
+from simian_army.core.util.clock import SystemClock
+from simian_army.core.util.text import DEFAULT_PORTS, split_url
 from simian_army.platforms.probe_server import Credentials, ProbeServer
 
 TIMEOUT = 10.0  # seconds, like the default of a notifier's ``timeout``; a call that hangs longer prevents the retries

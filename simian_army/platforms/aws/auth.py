@@ -11,10 +11,10 @@ from contextlib import contextmanager, suppress
 from dataclasses import dataclass, field
 from typing import Any
 
-from simian_army.core.clock import Clock
-from simian_army.core.errors import ConfigError, WrongPlace
-from simian_army.core.server_clock import ServerDate, server_date
-from simian_army.core.values import Value
+from simian_army.core.model.server_clock import ServerDate, server_date
+from simian_army.core.util.clock import Clock
+from simian_army.core.util.errors import ConfigError, WrongPlace
+from simian_army.core.util.values import Value
 from simian_army.platforms.aws import sessions
 from simian_army.platforms.aws.denials import StaleCredentials
 from simian_army.platforms.aws.request import Call, send

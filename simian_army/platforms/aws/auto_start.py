@@ -6,9 +6,9 @@ import hashlib
 import json
 from datetime import UTC, timedelta
 
-from simian_army.core.errors import Gone
-from simian_army.core.model import Mark
-from simian_army.core.values import Value
+from simian_army.core.model.entities import Mark
+from simian_army.core.util.errors import Gone
+from simian_army.core.util.values import Value
 from simian_army.platforms.aws.client import RegionClient
 from simian_army.platforms.aws.groups import Arn
 

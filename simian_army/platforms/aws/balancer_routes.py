@@ -6,8 +6,8 @@ from collections import defaultdict
 from collections.abc import Sequence
 from typing import Any
 
-from simian_army.core.model import Fault, Json
-from simian_army.core.values import Value
+from simian_army.core.model.entities import Fault, Json
+from simian_army.core.util.values import Value
 from simian_army.platforms.aws import ecs, ecs_health, facts
 from simian_army.platforms.aws.client import RegionClient
 from simian_army.platforms.aws.groups import ASG, Group, parse_group

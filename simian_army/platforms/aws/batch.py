@@ -5,8 +5,8 @@ from __future__ import annotations
 from collections import defaultdict
 from collections.abc import Sequence
 
-from simian_army.core import marks
-from simian_army.core.errors import Forbidden, Gone
+from simian_army.core.model import marks
+from simian_army.core.util.errors import Forbidden, Gone
 from simian_army.platforms.aws import facts
 from simian_army.platforms.aws.client import RegionClient
 from simian_army.platforms.aws.facts import Obj

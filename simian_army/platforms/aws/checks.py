@@ -6,17 +6,17 @@ from collections.abc import Callable, Iterator, Mapping, Sequence
 from contextlib import suppress
 from typing import Any
 
-from simian_army.core import marks
-from simian_army.core.cloud_problems import READ_ACTIVITIES
-from simian_army.core.errors import Gone, SimianError
+from simian_army.core.evidence.cloud_problems import READ_ACTIVITIES
 from simian_army.core.fault_options import FaultOptions
-from simian_army.core.kubernetes.workload_facts import TODAY
-from simian_army.core.model import ASKED, GRANTED, NOTE, Evidence, Selector, Target
-from simian_army.core.patterns import Scopes
-from simian_army.core.ports.aws import PERIOD
-from simian_army.core.printed_commands import simian
-from simian_army.core.protocols import FaultKind
-from simian_army.core.values import Value, replace
+from simian_army.core.model import marks
+from simian_army.core.model.entities import ASKED, GRANTED, NOTE, Evidence, Selector, Target
+from simian_army.core.model.kubernetes.workload_facts import TODAY
+from simian_army.core.plugins.ports.aws import PERIOD
+from simian_army.core.plugins.protocols import FaultKind
+from simian_army.core.util.errors import Gone, SimianError
+from simian_army.core.util.patterns import Scopes
+from simian_army.core.util.printed_commands import simian
+from simian_army.core.util.values import Value, replace
 from simian_army.platforms.aws.balancer_routes import METRIC_READS
 from simian_army.platforms.aws.client import RegionClient
 from simian_army.platforms.aws.cloudwatch import LOOK_BACK

@@ -4,7 +4,7 @@ from __future__ import annotations
 
 from typing import Any
 
-from simian_army.core.values import Value
+from simian_army.core.util.values import Value
 from simian_army.platforms.aws.auth import Login
 from simian_army.platforms.aws.request import Call, pages, send
 from simian_army.platforms.aws.sessions import ClientKey

@@ -6,10 +6,10 @@ from collections.abc import Collection, Iterator, Mapping, Sequence
 from datetime import datetime, timedelta
 from typing import Any
 
-from simian_army.core.errors import PlatformError
-from simian_army.core.patterns import Scopes
-from simian_army.core.ports.aws import PERIOD, SETTLING, Alarm
-from simian_army.core.values import Value
+from simian_army.core.plugins.ports.aws import PERIOD, SETTLING, Alarm
+from simian_army.core.util.errors import PlatformError
+from simian_army.core.util.patterns import Scopes
+from simian_army.core.util.values import Value
 from simian_army.platforms.aws import facts
 from simian_army.platforms.aws.client import RegionClient
 from simian_army.platforms.aws.listing import AwsLists

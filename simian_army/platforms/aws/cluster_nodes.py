@@ -4,9 +4,9 @@ from __future__ import annotations
 
 from collections.abc import Callable, Iterator, Sequence
 
-from simian_army.core.errors import PlatformError
-from simian_army.core.model import ASKED, Evidence, Selector, Target
-from simian_army.core.values import Value
+from simian_army.core.model.entities import ASKED, Evidence, Selector, Target
+from simian_army.core.util.errors import PlatformError
+from simian_army.core.util.values import Value
 
 PROVIDER_ID = "spec.providerID"
 NODES = Selector("node", facts=(PROVIDER_ID,))

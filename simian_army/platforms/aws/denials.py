@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from simian_army.core.errors import Forbidden, SimianError
+from simian_army.core.util.errors import Forbidden, SimianError
 
 
 class StaleCredentials(Forbidden):

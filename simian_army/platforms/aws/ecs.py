@@ -5,10 +5,10 @@ from __future__ import annotations
 from collections.abc import Iterable, Mapping, Sequence
 from typing import TYPE_CHECKING, Any
 
-from simian_army.core.errors import Gone, PlatformError
-from simian_army.core.log import warn
-from simian_army.core.model import Json, Level
-from simian_army.core.values import Value
+from simian_army.core.model.entities import Json, Level
+from simian_army.core.util.errors import Gone, PlatformError
+from simian_army.core.util.log import warn
+from simian_army.core.util.values import Value
 from simian_army.platforms.aws import facts
 from simian_army.platforms.aws.facts import Obj
 from simian_army.platforms.aws.request_size import parts

@@ -4,8 +4,8 @@ from __future__ import annotations
 
 from collections.abc import Mapping, Sequence
 
-from simian_army.core.membership import Membership
-from simian_army.core.model import Health, Json
+from simian_army.core.model.entities import Health, Json
+from simian_army.core.model.membership import Membership
 from simian_army.platforms.aws import ecs
 from simian_army.platforms.aws.target_health import TargetState, is_checked, read_targets
 

@@ -6,8 +6,8 @@ from collections.abc import Iterator, Mapping, Sequence
 from contextlib import contextmanager
 from typing import Any
 
-from simian_army.core.errors import Forbidden
-from simian_army.core.model import Target
+from simian_army.core.model.entities import Target
+from simian_army.core.util.errors import Forbidden
 from simian_army.platforms.aws import ecs
 from simian_army.platforms.aws.client import RegionClient
 from simian_army.platforms.aws.denials import lacks_permission

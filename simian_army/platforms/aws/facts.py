@@ -8,11 +8,11 @@ from typing import TYPE_CHECKING, Any
 
 from msgspec import field
 
-from simian_army.core.kubernetes.fields import at, items_at
-from simian_army.core.model import Json
-from simian_army.core.subjects import IMAGES, REVISION
-from simian_army.core.text import limited_texts, whole_number
-from simian_army.core.values import Value
+from simian_army.core.model.entities import Json
+from simian_army.core.model.kubernetes.fields import at, items_at
+from simian_army.core.model.tested_workloads import IMAGES, REVISION
+from simian_army.core.util.text import limited_texts, whole_number
+from simian_army.core.util.values import Value
 
 if TYPE_CHECKING:
     from simian_army.platforms.aws.client import RegionClient

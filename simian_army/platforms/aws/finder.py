@@ -6,13 +6,13 @@ from collections.abc import Mapping, Sequence
 from datetime import datetime
 from typing import Any
 
-from simian_army.core.errors import PlatformError
-from simian_army.core.kubernetes.workload_facts import TODAY
-from simian_army.core.model import Level, Selector, Target
-from simian_army.core.patterns import Scopes, matches_patterns
-from simian_army.core.tag_spellings import with_usual_tags
-from simian_army.core.targets import PLACES, places_of
-from simian_army.core.values import Value, replace
+from simian_army.core.model.entities import Level, Selector, Target
+from simian_army.core.model.kubernetes.workload_facts import TODAY
+from simian_army.core.model.tag_spellings import with_usual_tags
+from simian_army.core.model.targets import PLACES, places_of
+from simian_army.core.util.errors import PlatformError
+from simian_army.core.util.patterns import Scopes, matches_patterns
+from simian_army.core.util.values import Value, replace
 from simian_army.platforms.aws import facts, tag_queries
 from simian_army.platforms.aws.client import RegionClient
 from simian_army.platforms.aws.facts import Obj

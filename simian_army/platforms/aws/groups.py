@@ -8,10 +8,10 @@ from __future__ import annotations
 from collections.abc import Mapping
 from typing import TYPE_CHECKING, NamedTuple
 
-from simian_army.core.errors import PlatformError
-from simian_army.core.log import warn
-from simian_army.core.tag_spellings import spellings, usual_tags
-from simian_army.core.values import Value
+from simian_army.core.model.tag_spellings import spellings, usual_tags
+from simian_army.core.util.errors import PlatformError
+from simian_army.core.util.log import warn
+from simian_army.core.util.values import Value
 from simian_army.platforms.aws.facts import MEMBER
 from simian_army.platforms.aws.tag_queries import TagRequirement, tag_is
 

@@ -9,10 +9,10 @@ from __future__ import annotations
 from collections.abc import Container, Mapping, Sequence
 from math import ceil
 
-from simian_army.core.errors import PlatformError
-from simian_army.core.fixes import KEEP_MIN_SIZE
-from simian_army.core.membership import Membership
-from simian_army.core.model import Fix, Floor, Health, Json, Selector
+from simian_army.core.model.entities import Fix, Floor, Health, Json, Selector
+from simian_army.core.model.fixes import KEEP_MIN_SIZE
+from simian_army.core.model.membership import Membership
+from simian_army.core.util.errors import PlatformError
 from simian_army.platforms.aws import facts
 from simian_army.platforms.aws.denials import lacks_permission
 from simian_army.platforms.aws.finder import Finder

@@ -8,9 +8,9 @@ from typing import Any
 
 from msgspec import Struct, field
 
-from simian_army.core.errors import PlatformError, WrongPlace
-from simian_army.core.log import warn
-from simian_army.core.model import Level
+from simian_army.core.model.entities import Level
+from simian_army.core.util.errors import PlatformError, WrongPlace
+from simian_army.core.util.log import warn
 from simian_army.platforms.aws import facts
 from simian_army.platforms.aws.auth import Login
 from simian_army.platforms.aws.client import RegionClient

@@ -8,11 +8,11 @@ from typing import Any
 
 from msgspec import field
 
-from simian_army.core import marks
-from simian_army.core.clock import Clock
-from simian_army.core.errors import NOTHING_CHANGED, Forbidden, Gone, Refused, Unknown
-from simian_army.core.model import Mark, Target
-from simian_army.core.values import Value
+from simian_army.core.model import marks
+from simian_army.core.model.entities import Mark, Target
+from simian_army.core.util.clock import Clock
+from simian_army.core.util.errors import NOTHING_CHANGED, Forbidden, Gone, Refused, Unknown
+from simian_army.core.util.values import Value
 from simian_army.platforms.aws import marks as aws_marks
 from simian_army.platforms.aws.client import RegionClient
 from simian_army.platforms.aws.facts import tag_list

@@ -7,9 +7,9 @@ import binascii
 import re
 from collections.abc import Mapping
 
-from simian_army.core import marks
-from simian_army.core.errors import Refused
-from simian_army.core.model import Mark
+from simian_army.core.model import marks
+from simian_army.core.model.entities import Mark
+from simian_army.core.util.errors import Refused
 
 MAX_TAGS = 10
 """The maximum number of tags used to store one mark (the signed record of an active fault)."""

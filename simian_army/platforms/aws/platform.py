@@ -10,18 +10,18 @@ from typing import Any
 
 from msgspec import field
 
-from simian_army.core import marks
-from simian_army.core.clock import Clock, SystemClock
-from simian_army.core.cloud_problems import CloudProblems
-from simian_army.core.errors import Gone, PlatformError, SimianError, Unknown
-from simian_army.core.kubernetes.fields import at
-from simian_army.core.log import warn
-from simian_army.core.model import Evidence, Health, Identity, Json, Mark, Selector, Target
-from simian_army.core.patterns import Scopes
-from simian_army.core.protocols import FaultKind
-from simian_army.core.server_clock import is_fresh, read_clocks
-from simian_army.core.tag_spellings import with_usual_tags
-from simian_army.core.values import Value, replace
+from simian_army.core.evidence.cloud_problems import CloudProblems
+from simian_army.core.model import marks
+from simian_army.core.model.entities import Evidence, Health, Identity, Json, Mark, Selector, Target
+from simian_army.core.model.kubernetes.fields import at
+from simian_army.core.model.server_clock import is_fresh, read_clocks
+from simian_army.core.model.tag_spellings import with_usual_tags
+from simian_army.core.plugins.protocols import FaultKind
+from simian_army.core.util.clock import Clock, SystemClock
+from simian_army.core.util.errors import Gone, PlatformError, SimianError, Unknown
+from simian_army.core.util.log import warn
+from simian_army.core.util.patterns import Scopes
+from simian_army.core.util.values import Value, replace
 from simian_army.platforms.aws import facts, mark_writer
 from simian_army.platforms.aws import marks as aws_marks
 from simian_army.platforms.aws.auth import logins
@@ -54,8 +54,8 @@ _MAY_AFFECT_NODES = ("instance", "experiment-template", "load-balancer")
 class Aws(Value):
     """Finds, reads and modifies resources in the configured AWS accounts and regions. Thread-safe.
 
-    Implements ``Platform`` (core/protocols.py). Also implements ``AwsPort`` (core/ports/aws.py), the interface that
-    faults use.
+    Implements ``Platform`` (core/plugins/protocols.py). Also implements ``AwsPort`` (core/plugins/ports/aws.py), the
+    interface that faults use.
     """
 
     settings: AwsSettings

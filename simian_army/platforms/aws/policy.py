@@ -12,9 +12,9 @@ from typing import Any
 from botocore.exceptions import UnknownRegionError
 from botocore.session import Session
 
-from simian_army.core import marks
-from simian_army.core.ports.aws import LATENCY_DOCUMENT
-from simian_army.core.values import Value
+from simian_army.core.model import marks
+from simian_army.core.plugins.ports.aws import LATENCY_DOCUMENT
+from simian_army.core.util.values import Value
 from simian_army.platforms.aws.fis.template import ON_EXPERIMENTS
 from simian_army.platforms.aws.resources import RESOURCES
 

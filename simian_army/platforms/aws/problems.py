@@ -5,11 +5,11 @@ from __future__ import annotations
 from collections.abc import Iterator, Sequence
 from contextlib import contextmanager
 
-from simian_army.core.cloud_problems import CloudProblems, StoppedTask, UnhealthyTarget
-from simian_army.core.errors import PlatformError
-from simian_army.core.model import Json
-from simian_army.core.text import one_line
-from simian_army.core.values import replace
+from simian_army.core.evidence.cloud_problems import CloudProblems, StoppedTask, UnhealthyTarget
+from simian_army.core.model.entities import Json
+from simian_army.core.util.errors import PlatformError
+from simian_army.core.util.text import one_line
+from simian_army.core.util.values import replace
 from simian_army.platforms.aws import ecs, ecs_health, facts
 from simian_army.platforms.aws.client import RegionClient
 from simian_army.platforms.aws.groups import ASG, parse_group

@@ -4,11 +4,11 @@ from __future__ import annotations
 
 from typing import TYPE_CHECKING
 
-from simian_army.core.values import Value
+from simian_army.core.util.values import Value
 from simian_army.platforms.aws import facts
 
 if TYPE_CHECKING:
-    from simian_army.core.ports.aws import AwsRegion
+    from simian_army.core.plugins.ports.aws import AwsRegion
 
 READ_REFRESHES = "autoscaling:DescribeInstanceRefreshes"
 """The optional permission that shows whether a group is being released."""

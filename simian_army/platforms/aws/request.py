@@ -11,9 +11,9 @@ from botocore.exceptions import ClientError
 from botocore.parsers import ResponseParserError
 from msgspec import field
 
-from simian_army.core.errors import Forbidden, Gone, PlatformError, Refused, SimianError, Throttled, Unknown
-from simian_army.core.printed_commands import simian
-from simian_army.core.values import Value
+from simian_army.core.util.errors import Forbidden, Gone, PlatformError, Refused, SimianError, Throttled, Unknown
+from simian_army.core.util.printed_commands import simian
+from simian_army.core.util.values import Value
 from simian_army.platforms.aws.denials import StaleCredentials
 
 _MAX_TEXT = 400

@@ -15,9 +15,9 @@ from botocore.configprovider import BOTOCORE_DEFAUT_SESSION_VARIABLES as VARIABL
 from botocore.credentials import Credentials, DeferredRefreshableCredentials
 from botocore.exceptions import BotoCoreError
 
-from simian_army.core.errors import ConfigError, Mistake, PlatformError
-from simian_army.core.tls import patch_context_factory
-from simian_army.core.values import Value
+from simian_army.core.util.errors import ConfigError, Mistake, PlatformError
+from simian_army.core.util.tls import patch_context_factory
+from simian_army.core.util.values import Value
 from simian_army.platforms import user_agent
 from simian_army.platforms.aws.request import Call, error_of, send
 from simian_army.platforms.aws.settings import AwsSettings

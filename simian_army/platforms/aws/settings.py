@@ -4,7 +4,7 @@ from __future__ import annotations
 
 from dataclasses import dataclass, field
 
-from simian_army.core.errors import ConfigError, Mistake
+from simian_army.core.util.errors import ConfigError, Mistake
 
 ACCOUNT = "{account}"
 """The placeholder for the account ID in a role name."""

@@ -13,8 +13,8 @@ from botocore.exceptions import BotoCoreError
 from botocore.session import Session
 from msgspec import Struct, field
 
-from simian_army.core.errors import Forbidden
-from simian_army.core.tls import patch_context_factory
+from simian_army.core.util.errors import Forbidden
+from simian_army.core.util.tls import patch_context_factory
 
 _FROM_FILE = ("shared-credentials-file", "config-file")
 """The botocore credential sources that are read from a file once and never refreshed."""

@@ -9,10 +9,10 @@ import re
 from collections.abc import Mapping, Sequence
 from typing import Any
 
-from simian_army.core.errors import PlatformError
-from simian_army.core.tag_spellings import spellings, usual_tags
-from simian_army.core.text import check_length, quoted
-from simian_army.core.values import Value
+from simian_army.core.model.tag_spellings import spellings, usual_tags
+from simian_army.core.util.errors import PlatformError
+from simian_army.core.util.text import check_length, quoted
+from simian_army.core.util.values import Value
 
 _KEY = r'(?:"[^"]*"|[^\s,()"!=]+)'
 _VALUE = r'(?:"[^"]*"|[^\s,()"]*)'

@@ -5,11 +5,11 @@ from __future__ import annotations
 from collections.abc import Iterable
 from typing import TYPE_CHECKING
 
-from simian_army.core.values import Value
+from simian_army.core.util.values import Value
 
 if TYPE_CHECKING:
-    from simian_army.core.model import Json
-    from simian_army.core.ports.aws import AwsRegion
+    from simian_army.core.model.entities import Json
+    from simian_army.core.plugins.ports.aws import AwsRegion
 
 READ_HEALTH = "elasticloadbalancing:DescribeTargetHealth"
 READ_TARGET_GROUPS = "elasticloadbalancing:DescribeTargetGroups"

@@ -10,10 +10,10 @@ from collections.abc import Iterator
 from datetime import UTC, datetime
 from typing import TYPE_CHECKING, Any
 
-from simian_army.core import marks
-from simian_army.core.model import Mark, Target
-from simian_army.core.ports.aws import AwsRegion
-from simian_army.core.values import Value, replace
+from simian_army.core.model import marks
+from simian_army.core.model.entities import Mark, Target
+from simian_army.core.plugins.ports.aws import AwsRegion
+from simian_army.core.util.values import Value, replace
 from simian_army.platforms.aws.groups import ASG, Group, arn_of
 from simian_army.platforms.aws.resources.eks_clusters import CLUSTER, EksClusters
 from simian_army.platforms.aws.resources.load_balancers import BALANCER, LoadBalancers

@@ -5,8 +5,8 @@ from __future__ import annotations
 from collections import defaultdict
 from collections.abc import Mapping, Sequence
 
-from simian_army.core.kubernetes.workload_facts import ApiExtension
-from simian_army.core.model import Json
+from simian_army.core.model.entities import Json
+from simian_army.core.model.kubernetes.workload_facts import ApiExtension
 from simian_army.platforms.kubernetes.facts import at, items_at
 from simian_army.platforms.kubernetes.kinds import API_SERVICE, MUTATING, READ, VALIDATING
 from simian_army.platforms.kubernetes.listing import ObjectLists

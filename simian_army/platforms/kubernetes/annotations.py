@@ -9,12 +9,12 @@ from typing import Annotated, Any, Literal
 import msgspec
 from msgspec import Struct, field, structs
 
-from simian_army.core.approvals import APPROVE, Approval, ApprovalObject, approval_key
-from simian_army.core.conversion import create_decoder
-from simian_army.core.errors import Gone
-from simian_army.core.remote_user import unknown_user
-from simian_army.core.text import limited
-from simian_army.core.values import Value
+from simian_army.core.events.approvals import APPROVE, Approval, ApprovalObject, approval_key
+from simian_army.core.util.conversion import create_decoder
+from simian_army.core.util.errors import Gone
+from simian_army.core.util.remote_user import unknown_user
+from simian_army.core.util.text import limited
+from simian_army.core.util.values import Value
 from simian_army.platforms.kubernetes.client import KubernetesClient
 from simian_army.platforms.kubernetes.errors import decode_response
 from simian_army.platforms.kubernetes.kinds import find_kind

@@ -13,11 +13,11 @@ from typing import Any
 
 import kubernetes
 
-from simian_army.core.kubernetes.fields import at
-from simian_army.core.kubernetes.rules import is_quantity
-from simian_army.core.model import Json
-from simian_army.core.text import quoted, suggest
-from simian_army.core.values import Value
+from simian_army.core.model.entities import Json
+from simian_army.core.model.kubernetes.fields import at
+from simian_army.core.model.kubernetes.rules import is_quantity
+from simian_army.core.util.text import quoted, suggest
+from simian_army.core.util.values import Value
 from simian_army.platforms.kubernetes.kinds import ARGO_ROLLOUT, BUDGET
 
 LIST = "List"

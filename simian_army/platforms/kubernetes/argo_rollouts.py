@@ -4,8 +4,8 @@ from __future__ import annotations
 
 from typing import Any
 
-from simian_army.core.kubernetes.workload_facts import TEMPLATE_FROM
-from simian_army.core.model import Json
+from simian_army.core.model.entities import Json
+from simian_army.core.model.kubernetes.workload_facts import TEMPLATE_FROM
 from simian_army.platforms.kubernetes.client import KubernetesClient
 from simian_army.platforms.kubernetes.facts import WANTED, at, facts_of
 from simian_army.platforms.kubernetes.kinds import ARGO_ROLLOUT, KINDS

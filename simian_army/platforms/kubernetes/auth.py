@@ -20,10 +20,10 @@ from shlex import quote
 from urllib.parse import urlsplit
 from urllib.request import getproxies
 
-from simian_army.core.clock import Clock, SystemClock
-from simian_army.core.errors import ConfigError, Mistake, PlatformError
-from simian_army.core.threads import Late, TimeLimited
-from simian_army.core.tls import patch_context_factory
+from simian_army.core.util.clock import Clock, SystemClock
+from simian_army.core.util.errors import ConfigError, Mistake, PlatformError
+from simian_army.core.util.threads import Late, TimeLimited
+from simian_army.core.util.tls import patch_context_factory
 from simian_army.platforms.kubernetes import exec_plugin
 from simian_army.platforms.kubernetes.connections import Access, Pem, Session, Tls, open_session
 from simian_army.platforms.kubernetes.kubeconfig import Context, Kubeconfig, impersonation_headers, read_kubeconfig

@@ -7,10 +7,10 @@ from concurrent.futures import ThreadPoolExecutor
 from contextvars import copy_context
 from typing import Any
 
-from simian_army.core.clock import Clock
-from simian_army.core.errors import Refused, SimianError
-from simian_army.core.model import Json, Target
-from simian_army.core.values import replace
+from simian_army.core.model.entities import Json, Target
+from simian_army.core.util.clock import Clock
+from simian_army.core.util.errors import Refused, SimianError
+from simian_army.core.util.values import replace
 from simian_army.platforms.kubernetes.kinds import find_kind
 from simian_army.platforms.kubernetes.listing import ObjectLists
 from simian_army.platforms.kubernetes.request import Call

@@ -5,10 +5,10 @@ from __future__ import annotations
 import json
 from datetime import datetime, timedelta
 
-from simian_army.core.kubernetes.label_selectors import selector_to_query
-from simian_army.core.kubernetes.workload_facts import BudgetFailure
-from simian_army.core.model import Json
-from simian_army.core.printed_commands import kubectl
+from simian_army.core.model.entities import Json
+from simian_army.core.model.kubernetes.label_selectors import selector_to_query
+from simian_army.core.model.kubernetes.workload_facts import BudgetFailure
+from simian_army.core.util.printed_commands import kubectl
 from simian_army.platforms.kubernetes.facts import at, items_at
 from simian_army.platforms.kubernetes.kinds import POD
 from simian_army.platforms.kubernetes.listing import ObjectLists

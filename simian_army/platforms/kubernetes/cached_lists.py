@@ -8,8 +8,8 @@ from typing import Any
 
 from msgspec import Struct, field
 
-from simian_army.core.errors import PlatformError
-from simian_army.core.values import replace
+from simian_army.core.util.errors import PlatformError
+from simian_army.core.util.values import replace
 from simian_army.platforms.kubernetes.discovery import KEPT, Catalog
 from simian_army.platforms.kubernetes.kinds import find_kind
 from simian_army.platforms.kubernetes.listing import ObjectLists, run_in_parallel

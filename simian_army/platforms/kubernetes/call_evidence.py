@@ -6,8 +6,8 @@ import re
 from collections.abc import Collection, Iterable, Iterator, Mapping
 from functools import lru_cache
 
-from simian_army.core.callers import CallEvidence, EvidenceKind
-from simian_army.core.text import maybe_quoted
+from simian_army.core.model.callers import CallEvidence, EvidenceKind
+from simian_army.core.util.text import maybe_quoted
 from simian_army.platforms.kubernetes.pod_settings import PodSetting
 from simian_army.platforms.kubernetes.service_names import (
     MAX_TEXT,

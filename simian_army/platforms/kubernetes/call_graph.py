@@ -7,9 +7,9 @@ from collections.abc import Callable, Collection, Iterable, Iterator, Mapping, S
 
 from msgspec import Struct, field
 
-from simian_army.core.callers import CallEvidence, EvidenceKind, strongest
-from simian_army.core.model import Json
-from simian_army.core.values import Value
+from simian_army.core.model.callers import CallEvidence, EvidenceKind, strongest
+from simian_army.core.model.entities import Json
+from simian_army.core.util.values import Value
 from simian_army.platforms.kubernetes.call_index import CallIndex, resolve_groups
 from simian_army.platforms.kubernetes.finder import Finder
 from simian_army.platforms.kubernetes.service_backends import EndpointReader, match_services

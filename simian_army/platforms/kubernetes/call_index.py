@@ -8,11 +8,11 @@ from typing import Any, TypedDict
 
 from msgspec import Struct, field
 
-from simian_army.core.callers import MAX_CONFIG_MAP_USERS, CallEvidence
-from simian_army.core.conversion import Decoder, create_decoder
-from simian_army.core.errors import Forbidden, PlatformError
-from simian_army.core.model import Json
-from simian_army.core.patterns import Scopes
+from simian_army.core.model.callers import MAX_CONFIG_MAP_USERS, CallEvidence
+from simian_army.core.model.entities import Json
+from simian_army.core.util.conversion import Decoder, create_decoder
+from simian_army.core.util.errors import Forbidden, PlatformError
+from simian_army.core.util.patterns import Scopes
 from simian_army.platforms.kubernetes.call_evidence import find_calls, find_cloud_calls
 from simian_army.platforms.kubernetes.facts import at, items_at
 from simian_army.platforms.kubernetes.finder import Finder, make_target

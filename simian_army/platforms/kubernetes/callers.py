@@ -13,11 +13,11 @@ from typing import cast
 
 from msgspec import Struct, field
 
-from simian_army.core.errors import Forbidden, PlatformError
-from simian_army.core.kubernetes.pods import Callers
-from simian_army.core.model import Json, Target
-from simian_army.core.patterns import Scopes
-from simian_army.core.targets import endpoints_of
+from simian_army.core.model.entities import Json, Target
+from simian_army.core.model.kubernetes.pods import Callers
+from simian_army.core.model.targets import endpoints_of
+from simian_army.core.util.errors import Forbidden, PlatformError
+from simian_army.core.util.patterns import Scopes
 from simian_army.platforms.kubernetes.call_graph import CallGraph, Dependents
 from simian_army.platforms.kubernetes.call_index import CallIndex, IndexedWorkload, list_entries, read_index
 from simian_army.platforms.kubernetes.discovery import KEPT

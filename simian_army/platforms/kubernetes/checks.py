@@ -6,11 +6,11 @@ from collections.abc import Collection, Iterable, Iterator, Mapping, Sequence
 from concurrent.futures import ThreadPoolExecutor
 from typing import Any
 
-from simian_army.core.errors import Gone, PlatformError, SimianError
 from simian_army.core.fault_options import FaultOptions, Permission
-from simian_army.core.model import GRANTED, NOTE, Evidence, Selector
-from simian_army.core.printed_commands import simian
-from simian_army.core.values import Value, replace
+from simian_army.core.model.entities import GRANTED, NOTE, Evidence, Selector
+from simian_army.core.util.errors import Gone, PlatformError, SimianError
+from simian_army.core.util.printed_commands import simian
+from simian_army.core.util.values import Value, replace
 from simian_army.platforms.kubernetes.client import KubernetesClient
 from simian_army.platforms.kubernetes.discovery import Catalog
 from simian_army.platforms.kubernetes.errors import decode_object, grant

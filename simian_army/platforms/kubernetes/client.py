@@ -9,11 +9,11 @@ from http import HTTPStatus
 from io import BytesIO
 from typing import Any
 
-from simian_army.core.clock import Clock
-from simian_army.core.errors import Forbidden, Gone, PlatformError, SimianError, Unknown
-from simian_army.core.server_clock import ServerDate, server_date
-from simian_army.core.text import whole_number
-from simian_army.core.values import Value, replace
+from simian_army.core.model.server_clock import ServerDate, server_date
+from simian_army.core.util.clock import Clock
+from simian_army.core.util.errors import Forbidden, Gone, PlatformError, SimianError, Unknown
+from simian_army.core.util.text import whole_number
+from simian_army.core.util.values import Value, replace
 from simian_army.platforms import user_agent
 from simian_army.platforms.kubernetes.connections import Session
 from simian_army.platforms.kubernetes.errors import NotSentError, decode_object, error_for_status

@@ -11,7 +11,7 @@ from contextlib import suppress
 from ipaddress import IPv4Network, IPv6Network, collapse_addresses, ip_network
 from typing import Any, Protocol
 
-from simian_army.core.text import split_url
+from simian_army.core.util.text import split_url
 from simian_army.platforms.kubernetes.facts import at
 
 Obj = dict[str, Any]

@@ -8,10 +8,10 @@ from typing import Any
 
 from msgspec import field
 
-from simian_army.core.clock import Clock
-from simian_army.core.errors import Conflict, Forbidden, Gone, PlatformError, Refused, SimianError, Unknown
-from simian_army.core.model import Identity, Json, Target
-from simian_army.core.values import Value, replace
+from simian_army.core.model.entities import Identity, Json, Target
+from simian_army.core.util.clock import Clock
+from simian_army.core.util.errors import Conflict, Forbidden, Gone, PlatformError, Refused, SimianError, Unknown
+from simian_army.core.util.values import Value, replace
 from simian_army.platforms.kubernetes import batch
 from simian_army.platforms.kubernetes.cached_lists import CachedLists, Objects
 from simian_army.platforms.kubernetes.client import KubernetesClient

@@ -11,9 +11,9 @@ from tempfile import NamedTemporaryFile
 from typing import TYPE_CHECKING
 from urllib.parse import urlsplit
 
-from simian_army.core.text import split_url
-from simian_army.core.tls import set_verify_flags
-from simian_army.core.values import Value
+from simian_army.core.util.text import split_url
+from simian_army.core.util.tls import set_verify_flags
+from simian_army.core.util.values import Value
 from simian_army.platforms.kubernetes.request import Header
 
 if TYPE_CHECKING:

@@ -8,13 +8,13 @@ from collections.abc import Collection, Mapping, Sequence
 from functools import partial
 from itertools import chain
 
-from simian_army.core.errors import PlatformError
-from simian_army.core.grouping import group_by
-from simian_army.core.kubernetes.pods import pod_group
-from simian_army.core.model import Json, Selector, Target
-from simian_army.core.reasons import Code, Reason
-from simian_army.core.targets import group_as_target
-from simian_army.core.values import Value
+from simian_army.core.model.entities import Json, Selector, Target
+from simian_army.core.model.kubernetes.pods import pod_group
+from simian_army.core.model.reasons import Code, Reason
+from simian_army.core.model.targets import group_as_target
+from simian_army.core.util.errors import PlatformError
+from simian_army.core.util.grouping import group_by
+from simian_army.core.util.values import Value
 from simian_army.platforms.kubernetes.facts import ANNOTATIONS, at, items_at
 from simian_army.platforms.kubernetes.listing import run_in_parallel
 from simian_army.platforms.kubernetes.platform import Kubernetes

@@ -5,8 +5,8 @@ from __future__ import annotations
 import re
 from collections.abc import Iterator, Mapping
 
-from simian_army.core.model import Json
-from simian_army.core.resilience.discovery import Need
+from simian_army.core.model.entities import Json
+from simian_army.core.model.resilience.discovery import Need
 
 DEPENDENCIES = "simian-army/dependencies"
 """The annotation that lists a workload's dependencies, with a value such as ``cache, db.data:5432``."""

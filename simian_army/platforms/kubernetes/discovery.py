@@ -8,7 +8,7 @@ from urllib.parse import quote
 
 from msgspec import Struct, field
 
-from simian_army.core.errors import PlatformError
+from simian_army.core.util.errors import PlatformError
 from simian_army.platforms.kubernetes.client import KubernetesClient
 from simian_army.platforms.kubernetes.kinds import KINDS, Kind
 from simian_army.platforms.kubernetes.request import Call

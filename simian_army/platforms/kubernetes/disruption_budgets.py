@@ -6,16 +6,16 @@ import json
 from collections.abc import Collection, Mapping, Sequence
 from functools import cached_property
 
-from simian_army.core.amounts import Amount
-from simian_army.core.errors import Gone, PlatformError
-from simian_army.core.fixes import KEEP_MIN_REPLICAS, more_members
-from simian_army.core.kubernetes.label_selectors import LabelMatcher, compile_selector
-from simian_army.core.kubernetes.workload_facts import SCALED_OBJECT, Autoscaler
-from simian_army.core.log import warn
-from simian_army.core.model import NOTHING, Fix, Floor, Json
-from simian_army.core.printed_commands import kubectl
-from simian_army.core.text import counted
-from simian_army.core.values import Value
+from simian_army.core.model.entities import NOTHING, Fix, Floor, Json
+from simian_army.core.model.fixes import KEEP_MIN_REPLICAS, more_members
+from simian_army.core.model.kubernetes.label_selectors import LabelMatcher, compile_selector
+from simian_army.core.model.kubernetes.workload_facts import SCALED_OBJECT, Autoscaler
+from simian_army.core.util.amounts import Amount
+from simian_army.core.util.errors import Gone, PlatformError
+from simian_army.core.util.log import warn
+from simian_army.core.util.printed_commands import kubectl
+from simian_army.core.util.text import counted
+from simian_army.core.util.values import Value
 from simian_army.platforms.kubernetes.blocked_budgets import allows_unready_eviction, failure_of
 from simian_army.platforms.kubernetes.facts import at
 from simian_army.platforms.kubernetes.kinds import AUTOSCALER, BUDGET, FLOORS, PDB

@@ -8,8 +8,8 @@ from typing import Any
 
 import msgspec
 
-from simian_army.core.conversion import Decoder, create_decoder, decode
-from simian_army.core.errors import (
+from simian_army.core.util.conversion import Decoder, create_decoder, decode
+from simian_army.core.util.errors import (
     Conflict,
     EvictionRefused,
     Forbidden,
@@ -19,7 +19,7 @@ from simian_army.core.errors import (
     SimianError,
     Unknown,
 )
-from simian_army.core.text import one_line
+from simian_army.core.util.text import one_line
 from simian_army.platforms.kubernetes.request import Call
 
 _SHOWN = 200

@@ -10,10 +10,10 @@ from typing import Any
 import websocket
 from websocket import WebSocket
 
-from simian_army.core.errors import PlatformError, Refused, Unknown
-from simian_army.core.model import Target
-from simian_army.core.ports.kubernetes import CommandResult
-from simian_army.core.text import whole_number
+from simian_army.core.model.entities import Target
+from simian_army.core.plugins.ports.kubernetes import CommandResult
+from simian_army.core.util.errors import PlatformError, Refused, Unknown
+from simian_army.core.util.text import whole_number
 from simian_army.platforms.kubernetes.client import KubernetesClient
 from simian_army.platforms.kubernetes.errors import NotSentError, error_for_status
 from simian_army.platforms.kubernetes.kinds import POD

@@ -17,10 +17,10 @@ from typing import Annotated, Any
 import msgspec
 from msgspec import Struct, field
 
-from simian_army.core.clock import Clock
-from simian_army.core.conversion import create_decoder
-from simian_army.core.errors import PlatformError
-from simian_army.core.values import Value
+from simian_army.core.util.clock import Clock
+from simian_army.core.util.conversion import create_decoder
+from simian_army.core.util.errors import PlatformError
+from simian_army.core.util.values import Value
 from simian_army.platforms.kubernetes.kubeconfig import ClusterEntry, Context, ExecPlugin
 
 _EARLY = timedelta(minutes=5)

@@ -9,16 +9,16 @@ from collections.abc import Collection, Iterator, Mapping
 from contextlib import suppress
 from typing import Any
 
-from simian_army.core.kubernetes.capacity import DEMAND, PREEMPTS, RECREATES, PodDemand, can_preempt
-from simian_army.core.kubernetes.containers import long_running_containers
-from simian_army.core.kubernetes.data_loss import ERASED_VOLUMES
-from simian_army.core.kubernetes.fields import at as at  # noqa: PLC0414 - re-exported
-from simian_army.core.kubernetes.fields import items_at as items_at  # noqa: PLC0414
-from simian_army.core.kubernetes.label_selectors import selector_to_query
-from simian_army.core.kubernetes.pods import ALL_KEYS
-from simian_army.core.kubernetes.workload_facts import OBJECT
-from simian_army.core.model import Json
-from simian_army.core.text import limited_texts, whole_number
+from simian_army.core.model.entities import Json
+from simian_army.core.model.kubernetes.capacity import DEMAND, PREEMPTS, RECREATES, PodDemand, can_preempt
+from simian_army.core.model.kubernetes.containers import long_running_containers
+from simian_army.core.model.kubernetes.data_loss import ERASED_VOLUMES
+from simian_army.core.model.kubernetes.fields import at as at  # noqa: PLC0414 - re-exported
+from simian_army.core.model.kubernetes.fields import items_at as items_at  # noqa: PLC0414
+from simian_army.core.model.kubernetes.label_selectors import selector_to_query
+from simian_army.core.model.kubernetes.pods import ALL_KEYS
+from simian_army.core.model.kubernetes.workload_facts import OBJECT
+from simian_army.core.util.text import limited_texts, whole_number
 
 ANNOTATIONS = "metadata.annotations"
 

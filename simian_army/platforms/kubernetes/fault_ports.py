@@ -5,15 +5,15 @@ from __future__ import annotations
 from collections.abc import Sequence
 from contextlib import suppress
 
-from simian_army.core import marks
-from simian_army.core.errors import Forbidden, Lacking
+from simian_army.core.evidence.packets import InjectorSettings
 from simian_army.core.fault_options import Permission
-from simian_army.core.marks import signed_target_id
-from simian_army.core.model import Json, Mark, Target
-from simian_army.core.packets import InjectorSettings
-from simian_army.core.ports.kubernetes import CommandResult, ExtensionService, ProxyPodSettings
-from simian_army.core.resilience.settings import ResilienceSettings
-from simian_army.core.values import replace
+from simian_army.core.model import marks
+from simian_army.core.model.entities import Json, Mark, Target
+from simian_army.core.model.marks import signed_target_id
+from simian_army.core.model.resilience.settings import ResilienceSettings
+from simian_army.core.plugins.ports.kubernetes import CommandResult, ExtensionService, ProxyPodSettings
+from simian_army.core.util.errors import Forbidden, Lacking
+from simian_army.core.util.values import replace
 from simian_army.platforms.kubernetes import marks as kubernetes_marks
 from simian_army.platforms.kubernetes.checks import Checks
 from simian_army.platforms.kubernetes.cluster_addresses import inside_addresses
@@ -47,7 +47,7 @@ LONGEST_LOG_LINE = 10_000
 
 
 class FaultPorts(ClusterObjects):
-    """Implements the interfaces in core/ports/kubernetes.py that faults use."""
+    """Implements the interfaces in core/plugins/ports/kubernetes.py that faults use."""
 
     def last_log_line(self, pod: Target, container: str) -> str:
         query = (("container", container), ("tailLines", "1"), ("limitBytes", str(LONGEST_LOG_LINE)))

@@ -6,11 +6,10 @@ from collections.abc import Callable, Collection, Mapping, Sequence
 from functools import partial
 from typing import Any
 
-from simian_army.core.amounts import Amount
-from simian_army.core.errors import Forbidden, PlatformError
-from simian_army.core.kubernetes.capacity import ANY_NODE, DEMAND
-from simian_army.core.kubernetes.pods import MOUNTED_KEYS, OWNED_BY
-from simian_army.core.kubernetes.workload_facts import (
+from simian_army.core.model.entities import NOTHING, Json, Selector, Target
+from simian_army.core.model.kubernetes.capacity import ANY_NODE, DEMAND
+from simian_army.core.model.kubernetes.pods import MOUNTED_KEYS, OWNED_BY
+from simian_army.core.model.kubernetes.workload_facts import (
     ALL_PODS,
     BUDGET_STATUS,
     OBJECT,
@@ -20,10 +19,11 @@ from simian_army.core.kubernetes.workload_facts import (
     TODAY,
     WORKLOAD_FACTS,
 )
-from simian_army.core.model import NOTHING, Json, Selector, Target
-from simian_army.core.patterns import Scopes
-from simian_army.core.subjects import REVISION
-from simian_army.core.values import Value, replace
+from simian_army.core.model.tested_workloads import REVISION
+from simian_army.core.util.amounts import Amount
+from simian_army.core.util.errors import Forbidden, PlatformError
+from simian_army.core.util.patterns import Scopes
+from simian_army.core.util.values import Value, replace
 from simian_army.platforms.kubernetes.argo_rollouts import rollout_facts, with_pod_template
 from simian_army.platforms.kubernetes.discovery import Catalog
 from simian_army.platforms.kubernetes.facts import USES, at, facts_of, mounted_keys, select_facts, uses

@@ -5,11 +5,11 @@ from __future__ import annotations
 from collections.abc import Iterable, Iterator
 from contextlib import suppress
 
-from simian_army.core.errors import Forbidden
-from simian_army.core.kubernetes.services import selecting_services
-from simian_army.core.model import Json, Selector, Target
-from simian_army.core.ports.kubernetes import KubernetesResiliencePort
-from simian_army.core.resilience.overlaps import Footprint
+from simian_army.core.model.entities import Json, Selector, Target
+from simian_army.core.model.kubernetes.services import selecting_services
+from simian_army.core.model.resilience.overlaps import Footprint
+from simian_army.core.plugins.ports.kubernetes import KubernetesResiliencePort
+from simian_army.core.util.errors import Forbidden
 from simian_army.platforms.kubernetes.declared_dependencies import HOST_AND_PORT, MAX_LOOKUPS, declared_dependencies
 from simian_army.platforms.kubernetes.facts import ANNOTATIONS, at
 from simian_army.platforms.kubernetes.service_backends import read_endpoints

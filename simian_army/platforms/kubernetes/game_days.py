@@ -5,11 +5,11 @@ from __future__ import annotations
 from collections import Counter
 from typing import Any
 
-from simian_army.core.errors import Gone, PlatformError
-from simian_army.core.model import Json
-from simian_army.core.patterns import Scopes
-from simian_army.core.text import limited
-from simian_army.core.values import Value
+from simian_army.core.model.entities import Json
+from simian_army.core.util.errors import Gone, PlatformError
+from simian_army.core.util.patterns import Scopes
+from simian_army.core.util.text import limited
+from simian_army.core.util.values import Value
 from simian_army.platforms.kubernetes.client import KubernetesClient
 from simian_army.platforms.kubernetes.kinds import GAME_DAY
 from simian_army.platforms.kubernetes.listing import ObjectLists, run_in_parallel

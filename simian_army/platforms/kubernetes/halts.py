@@ -8,12 +8,12 @@ from typing import Literal
 
 from msgspec import Struct
 
-from simian_army.core.clock import Clock
-from simian_army.core.conversion import create_decoder
-from simian_army.core.errors import Conflict, Forbidden, Gone
-from simian_army.core.model import Halt
-from simian_army.core.targets import HALT
-from simian_army.core.values import Value
+from simian_army.core.model.entities import Halt
+from simian_army.core.model.targets import HALT
+from simian_army.core.util.clock import Clock
+from simian_army.core.util.conversion import create_decoder
+from simian_army.core.util.errors import Conflict, Forbidden, Gone
+from simian_army.core.util.values import Value
 from simian_army.platforms.kubernetes.annotations import AnnotatedObject, last_writer, read_metadata, text_under
 from simian_army.platforms.kubernetes.auth import login
 from simian_army.platforms.kubernetes.client import KubernetesClient

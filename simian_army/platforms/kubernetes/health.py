@@ -6,12 +6,12 @@ from collections import Counter, defaultdict
 from collections.abc import Callable, Collection, Mapping, Sequence
 from concurrent.futures import ThreadPoolExecutor
 
-from simian_army.core.errors import PlatformError
-from simian_army.core.kubernetes.label_selectors import Labels, compile_selector, selector_to_query
-from simian_army.core.model import NOTHING, Fix, Health, Json, Target
-from simian_army.core.printed_commands import kubectl
-from simian_army.core.targets import workloads_in
-from simian_army.core.values import Value, replace
+from simian_army.core.model.entities import NOTHING, Fix, Health, Json, Target
+from simian_army.core.model.kubernetes.label_selectors import Labels, compile_selector, selector_to_query
+from simian_army.core.model.targets import workloads_in
+from simian_army.core.util.errors import PlatformError
+from simian_army.core.util.printed_commands import kubectl
+from simian_army.core.util.values import Value, replace
 from simian_army.platforms.kubernetes.disruption_budgets import Limit, LimitedWorkload, floors, list_limits
 from simian_army.platforms.kubernetes.facts import WANTED, at, pod_labels, ready
 from simian_army.platforms.kubernetes.finder import Finder

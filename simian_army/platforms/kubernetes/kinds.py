@@ -4,9 +4,9 @@ from __future__ import annotations
 
 from urllib.parse import quote
 
-from simian_army.core.errors import PlatformError
-from simian_army.core.model import Json
-from simian_army.core.values import Value
+from simian_army.core.model.entities import Json
+from simian_army.core.util.errors import PlatformError
+from simian_army.core.util.values import Value
 
 PLATFORM = "kubernetes"
 

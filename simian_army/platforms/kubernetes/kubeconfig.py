@@ -9,8 +9,8 @@ from urllib.parse import quote
 
 import msgspec
 
-from simian_army.core.conversion import convert, decode_yaml
-from simian_army.core.values import Value, replace
+from simian_army.core.util.conversion import convert, decode_yaml
+from simian_army.core.util.values import Value, replace
 from simian_army.platforms.kubernetes.request import Header
 
 Entry = dict[str, Any]

@@ -11,10 +11,10 @@ from typing import Any, ClassVar
 
 import msgspec
 
-from simian_army.core.conversion import Decoder
-from simian_army.core.errors import Gone, PlatformError
-from simian_army.core.log import info, warn
-from simian_army.core.values import Value, replace
+from simian_army.core.util.conversion import Decoder
+from simian_army.core.util.errors import Gone, PlatformError
+from simian_army.core.util.log import info, warn
+from simian_army.core.util.values import Value, replace
 from simian_army.platforms.kubernetes.client import KubernetesClient
 from simian_army.platforms.kubernetes.errors import Expired, decode_object
 from simian_army.platforms.kubernetes.kinds import Kind

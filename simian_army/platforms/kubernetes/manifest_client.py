@@ -10,11 +10,11 @@ from collections.abc import Iterator, Sequence
 
 import msgspec
 
-from simian_army.core.clock import SystemClock
-from simian_army.core.errors import Gone
-from simian_army.core.kubernetes.hooks import is_deleted_on_success
-from simian_army.core.kubernetes.workload_facts import SCALED_OBJECT
-from simian_army.core.model import Json
+from simian_army.core.model.entities import Json
+from simian_army.core.model.kubernetes.hooks import is_deleted_on_success
+from simian_army.core.model.kubernetes.workload_facts import SCALED_OBJECT
+from simian_army.core.util.clock import SystemClock
+from simian_army.core.util.errors import Gone
 from simian_army.platforms.kubernetes.argo_rollouts import REPLICA_FIELDS, with_pod_template
 from simian_army.platforms.kubernetes.blocked_budgets import JOB_LABEL, JOBS, SYNC_FAILED
 from simian_army.platforms.kubernetes.client import KubernetesClient, Started

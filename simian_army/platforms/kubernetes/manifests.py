@@ -8,11 +8,11 @@ from dataclasses import replace
 from pathlib import Path
 from typing import Protocol
 
-from simian_army.core.grouping import group_by
-from simian_army.core.kubernetes.workload_facts import SCALED_OBJECT, SERVICES
-from simian_army.core.model import Json, Selector, Target
-from simian_army.core.targets import FILE, LINE
-from simian_army.core.values import Value
+from simian_army.core.model.entities import Json, Selector, Target
+from simian_army.core.model.kubernetes.workload_facts import SCALED_OBJECT, SERVICES
+from simian_army.core.model.targets import FILE, LINE
+from simian_army.core.util.grouping import group_by
+from simian_army.core.util.values import Value
 from simian_army.platforms.kubernetes.discovery import Catalog
 from simian_army.platforms.kubernetes.facts import at, items_at, pod_template
 from simian_army.platforms.kubernetes.finder import Finder

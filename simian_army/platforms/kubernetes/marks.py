@@ -5,11 +5,11 @@ from __future__ import annotations
 from collections.abc import Callable, Collection, Iterable, Iterator, Sequence
 from typing import Any
 
-from simian_army.core import marks
-from simian_army.core.errors import Refused
-from simian_army.core.marks import signed_target_id
-from simian_army.core.model import Json, Mark
-from simian_army.core.patterns import Scopes
+from simian_army.core.model import marks
+from simian_army.core.model.entities import Json, Mark
+from simian_army.core.model.marks import signed_target_id
+from simian_army.core.util.errors import Refused
+from simian_army.core.util.patterns import Scopes
 from simian_army.platforms.kubernetes.kinds import NODE, POD, Kind
 from simian_army.platforms.kubernetes.metadata import Entry, Meta
 from simian_army.platforms.kubernetes.request import Call

@@ -9,14 +9,14 @@ from typing import Annotated, Any, TypedDict
 import msgspec
 from msgspec import Struct, field
 
-from simian_army.core.conversion import Decoder, convert, create_decoder
-from simian_army.core.kubernetes.do_not_disrupt import DO_NOT_DISRUPT, SAFE_TO_EVICT
-from simian_army.core.marks import ANNOTATION, CREATED_FOR, LABEL
-from simian_army.core.resilience.names import POD_PREFIX
-from simian_army.core.retest_requests import ANALYSED, RETEST
-from simian_army.core.spare import SPARE_ON
-from simian_army.core.targets import OPT_OUT, annotation_key
-from simian_army.core.text import MAX_NAME, limited, limited_texts
+from simian_army.core.model.kubernetes.do_not_disrupt import DO_NOT_DISRUPT, SAFE_TO_EVICT
+from simian_army.core.model.marks import ANNOTATION, CREATED_FOR, LABEL
+from simian_army.core.model.owner_retests import ANALYSED, RETEST
+from simian_army.core.model.resilience.names import POD_PREFIX
+from simian_army.core.model.spared_days import SPARE_ON
+from simian_army.core.model.targets import OPT_OUT, annotation_key
+from simian_army.core.util.conversion import Decoder, convert, create_decoder
+from simian_army.core.util.text import MAX_NAME, limited, limited_texts
 from simian_army.platforms.kubernetes.errors import decode_response, strange
 from simian_army.platforms.kubernetes.request import Call
 

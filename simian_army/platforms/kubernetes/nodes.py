@@ -7,13 +7,13 @@ from collections.abc import Collection, Mapping, Sequence
 
 from msgspec import Struct, field
 
-from simian_army.core.clock import Clock
-from simian_army.core.errors import PlatformError
-from simian_army.core.kubernetes.label_selectors import compile_query, compile_selector
-from simian_army.core.kubernetes.rules import tolerates
-from simian_army.core.log import warn
-from simian_army.core.model import NOTHING, Json
-from simian_army.core.values import Value
+from simian_army.core.model.entities import NOTHING, Json
+from simian_army.core.model.kubernetes.label_selectors import compile_query, compile_selector
+from simian_army.core.model.kubernetes.rules import tolerates
+from simian_army.core.util.clock import Clock
+from simian_army.core.util.errors import PlatformError
+from simian_army.core.util.log import warn
+from simian_army.core.util.values import Value
 from simian_army.platforms.kubernetes.client import KubernetesClient
 from simian_army.platforms.kubernetes.facts import at, items_at
 from simian_army.platforms.kubernetes.kinds import NODE

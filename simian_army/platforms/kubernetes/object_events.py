@@ -5,10 +5,10 @@ from __future__ import annotations
 from datetime import UTC
 from typing import Any
 
-from simian_army.core.errors import Conflict
-from simian_army.core.patterns import Scopes
-from simian_army.core.ports.kubernetes import ObjectEvent
-from simian_army.core.targets import ObjectReference
+from simian_army.core.model.targets import ObjectReference
+from simian_army.core.plugins.ports.kubernetes import ObjectEvent
+from simian_army.core.util.errors import Conflict
+from simian_army.core.util.patterns import Scopes
 from simian_army.platforms.kubernetes.client import KubernetesClient
 from simian_army.platforms.kubernetes.kinds import EVENT, find_kind
 from simian_army.platforms.kubernetes.request import Call

@@ -5,10 +5,10 @@ from __future__ import annotations
 from contextlib import closing
 from functools import partial
 
-from simian_army.core.clock import SystemClock
-from simian_army.core.errors import Gone, Refused, SimianError
-from simian_army.core.operators import POLICY_CHECK_POD, POLICY_DENIAL
-from simian_army.core.threads import in_background
+from simian_army.core.model.restricted_operators import POLICY_CHECK_POD, POLICY_DENIAL
+from simian_army.core.util.clock import SystemClock
+from simian_army.core.util.errors import Gone, Refused, SimianError
+from simian_army.core.util.threads import in_background
 from simian_army.platforms.kubernetes.auth import login
 from simian_army.platforms.kubernetes.client import KubernetesClient
 from simian_army.platforms.kubernetes.kinds import POD

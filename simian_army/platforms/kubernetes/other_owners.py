@@ -5,11 +5,11 @@ from __future__ import annotations
 from collections import Counter
 from collections.abc import Sequence
 
-from simian_army.core.kubernetes.workload_facts import REVISION_LABELS
-from simian_army.core.marks import LABEL
-from simian_army.core.model import Json
-from simian_army.core.resilience.names import POD_PREFIX
-from simian_army.core.values import Value
+from simian_army.core.model.entities import Json
+from simian_army.core.model.kubernetes.workload_facts import REVISION_LABELS
+from simian_army.core.model.marks import LABEL
+from simian_army.core.model.resilience.names import POD_PREFIX
+from simian_army.core.util.values import Value
 from simian_army.platforms.kubernetes.kinds import ARGO_ROLLOUT, POD, group_of
 from simian_army.platforms.kubernetes.listing import ObjectLists
 from simian_army.platforms.kubernetes.metadata import Entry, Meta

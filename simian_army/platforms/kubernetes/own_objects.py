@@ -5,11 +5,11 @@ from __future__ import annotations
 from functools import partial
 from typing import Any
 
-from simian_army.core.clock import Clock
-from simian_army.core.errors import Gone, PlatformError, Refused
-from simian_army.core.kubernetes.label_selectors import selector_to_query
-from simian_army.core.model import Json
-from simian_army.core.values import Value
+from simian_army.core.model.entities import Json
+from simian_army.core.model.kubernetes.label_selectors import selector_to_query
+from simian_army.core.util.clock import Clock
+from simian_army.core.util.errors import Gone, PlatformError, Refused
+from simian_army.core.util.values import Value
 from simian_army.platforms.kubernetes.auth import login
 from simian_army.platforms.kubernetes.client import KubernetesClient
 from simian_army.platforms.kubernetes.errors import decode_object

@@ -7,12 +7,12 @@ from collections.abc import Iterable, Mapping, Sequence
 
 from msgspec import Struct, field
 
-from simian_army.core.errors import Forbidden, PlatformError
-from simian_army.core.kubernetes.do_not_disrupt import DO_NOT_DISRUPT, SAFE_TO_EVICT
-from simian_army.core.model import NOTHING, Json, Level, Target
-from simian_army.core.targets import WORKLOADS, ObjectReference, annotation_key
-from simian_army.core.text import limited
-from simian_army.core.values import Value, replace
+from simian_army.core.model.entities import NOTHING, Json, Level, Target
+from simian_army.core.model.kubernetes.do_not_disrupt import DO_NOT_DISRUPT, SAFE_TO_EVICT
+from simian_army.core.model.targets import WORKLOADS, ObjectReference, annotation_key
+from simian_army.core.util.errors import Forbidden, PlatformError
+from simian_army.core.util.text import limited
+from simian_army.core.util.values import Value, replace
 from simian_army.platforms.kubernetes.discovery import Catalog
 from simian_army.platforms.kubernetes.facts import TEMPLATES, at, pod_labels
 from simian_army.platforms.kubernetes.kinds import MAKERS, NAMESPACE, Kind

@@ -22,8 +22,9 @@ from collections.abc import Iterable, Iterator, Mapping, Sequence
 from typing import Literal, NamedTuple
 
 from simian_army.core.fault_options import BLAST_RADIUS, TARGET, FaultOptions, Permission
-from simian_army.core.kubernetes import workload_facts
-from simian_army.core.kubernetes.workload_facts import (
+from simian_army.core.model.entities import Selector
+from simian_army.core.model.kubernetes import workload_facts
+from simian_army.core.model.kubernetes.workload_facts import (
     API_EXTENSIONS,
     AUTOSCALERS,
     DEFAULT_REQUESTS,
@@ -33,10 +34,9 @@ from simian_army.core.kubernetes.workload_facts import (
     SERVICES,
     TEMPLATE_FROM,
 )
-from simian_army.core.model import Selector
-from simian_army.core.operators import POLICY_CHECK_POD
-from simian_army.core.patterns import Scopes
-from simian_army.core.values import Value
+from simian_army.core.model.restricted_operators import POLICY_CHECK_POD
+from simian_army.core.util.patterns import Scopes
+from simian_army.core.util.values import Value
 from simian_army.platforms.kubernetes.kinds import (
     API_SERVICE,
     ARGO_ROLLOUT,

@@ -11,7 +11,8 @@ from collections.abc import Collection, Iterator, Mapping, Sequence
 from collections.abc import Set as AbstractSet
 from decimal import Decimal
 
-from simian_army.core.kubernetes.capacity import (
+from simian_army.core.model.entities import Target
+from simian_army.core.model.kubernetes.capacity import (
     DEMAND,
     PREEMPTS,
     NodeLoad,
@@ -20,9 +21,8 @@ from simian_army.core.kubernetes.capacity import (
     without_pods,
     without_requests,
 )
-from simian_army.core.kubernetes.label_selectors import compile_selector
-from simian_army.core.model import Target
-from simian_army.core.values import Value, replace
+from simian_army.core.model.kubernetes.label_selectors import compile_selector
+from simian_army.core.util.values import Value, replace
 from simian_army.platforms.kubernetes.facts import items_at
 from simian_army.platforms.kubernetes.nodes import Node, NodeNeeds, Nodes
 from simian_army.platforms.kubernetes.spreads import find_excess_pods, has_topology_keys

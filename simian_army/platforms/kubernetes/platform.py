@@ -5,21 +5,21 @@ from __future__ import annotations
 from collections.abc import Callable, Collection, Iterator, Sequence
 from functools import partial
 
-from simian_army.core import marks
-from simian_army.core.clock import Clock, SystemClock
-from simian_army.core.errors import Forbidden, PlatformError
 from simian_army.core.fault_options import FaultOptions
-from simian_army.core.log import warn
-from simian_army.core.marks import signed_target
-from simian_army.core.model import Evidence, Health, Identity, Mark, Selector, Target
-from simian_army.core.patterns import Scopes
-from simian_army.core.ports.kubernetes import ObjectEvent
-from simian_army.core.printed_commands import how_to_grant
-from simian_army.core.protocols import FaultKind
-from simian_army.core.server_clock import read_clocks
-from simian_army.core.targets import PLACES
-from simian_army.core.text import join_first
-from simian_army.core.values import replace
+from simian_army.core.model import marks
+from simian_army.core.model.entities import Evidence, Health, Identity, Mark, Selector, Target
+from simian_army.core.model.marks import signed_target
+from simian_army.core.model.server_clock import read_clocks
+from simian_army.core.model.targets import PLACES
+from simian_army.core.plugins.ports.kubernetes import ObjectEvent
+from simian_army.core.plugins.protocols import FaultKind
+from simian_army.core.util.clock import Clock, SystemClock
+from simian_army.core.util.errors import Forbidden, PlatformError
+from simian_army.core.util.log import warn
+from simian_army.core.util.patterns import Scopes
+from simian_army.core.util.printed_commands import how_to_grant
+from simian_army.core.util.text import join_first
+from simian_army.core.util.values import replace
 from simian_army.platforms.kubernetes import marks as kubernetes_marks
 from simian_army.platforms.kubernetes.auth import login
 from simian_army.platforms.kubernetes.cached_lists import CachedLists

@@ -16,16 +16,16 @@ from functools import partial
 
 from msgspec import Struct, field
 
-from simian_army.core.errors import Forbidden, PlatformError
-from simian_army.core.kubernetes.label_selectors import selector_to_query
-from simian_army.core.kubernetes.pod_problems import WorkloadProblems
-from simian_army.core.kubernetes.pods import Callers, PodListener, PodState, Preemption, pod_group
-from simian_army.core.model import Target
-from simian_army.core.patterns import Scopes
-from simian_army.core.server_clock import read_clocks, whole_seconds_ahead
-from simian_army.core.text import whole_number
-from simian_army.core.threads import in_background, start_thread
-from simian_army.core.values import replace
+from simian_army.core.model.entities import Target
+from simian_army.core.model.kubernetes.label_selectors import selector_to_query
+from simian_army.core.model.kubernetes.pod_problems import WorkloadProblems
+from simian_army.core.model.kubernetes.pods import Callers, PodListener, PodState, Preemption, pod_group
+from simian_army.core.model.server_clock import read_clocks, whole_seconds_ahead
+from simian_army.core.util.errors import Forbidden, PlatformError
+from simian_army.core.util.patterns import Scopes
+from simian_army.core.util.text import whole_number
+from simian_army.core.util.threads import in_background, start_thread
+from simian_army.core.util.values import replace
 from simian_army.platforms.kubernetes.callers import CallerSearch
 from simian_army.platforms.kubernetes.facts import WANTED, at
 from simian_army.platforms.kubernetes.finder import Finder, make_target

@@ -5,8 +5,8 @@ from __future__ import annotations
 from collections.abc import Iterator, Sequence
 from typing import Any
 
-from simian_army.core.model import Target
-from simian_army.core.values import Value
+from simian_army.core.model.entities import Target
+from simian_army.core.util.values import Value
 from simian_army.platforms.kubernetes.kinds import EVENT, POD
 from simian_army.platforms.kubernetes.listing import ObjectLists
 from simian_army.platforms.kubernetes.request import Call

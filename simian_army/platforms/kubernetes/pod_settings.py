@@ -7,7 +7,7 @@ from collections.abc import Iterator, Mapping, Sequence
 from itertools import pairwise
 from typing import Literal, NamedTuple
 
-from simian_army.core.model import NOTHING, Json
+from simian_army.core.model.entities import NOTHING, Json
 from simian_army.platforms.kubernetes.facts import at, items_at
 from simian_army.platforms.kubernetes.pod_states import containers_of
 

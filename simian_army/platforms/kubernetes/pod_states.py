@@ -8,14 +8,14 @@ from datetime import UTC, datetime, timedelta
 from itertools import islice
 from typing import Any, TypedDict
 
-from simian_army.core.conversion import Decoder, create_decoder
-from simian_army.core.kubernetes.containers import native_sidecars
-from simian_army.core.kubernetes.pod_problems import CONFIG_ERROR, IMAGE_ERRORS, ContainerProblem, Termination
-from simian_army.core.kubernetes.pods import ContainerState, PodState
-from simian_army.core.model import Json, Target
-from simian_army.core.targets import FINISHED
-from simian_army.core.text import MAX_NAME, SHOWN, limited, one_line
-from simian_army.core.values import replace
+from simian_army.core.model.entities import Json, Target
+from simian_army.core.model.kubernetes.containers import native_sidecars
+from simian_army.core.model.kubernetes.pod_problems import CONFIG_ERROR, IMAGE_ERRORS, ContainerProblem, Termination
+from simian_army.core.model.kubernetes.pods import ContainerState, PodState
+from simian_army.core.model.targets import FINISHED
+from simian_army.core.util.conversion import Decoder, create_decoder
+from simian_army.core.util.text import MAX_NAME, SHOWN, limited, one_line
+from simian_army.core.util.values import replace
 from simian_army.platforms.kubernetes.facts import at, items_at, ready
 
 MAX_MESSAGE = 400

@@ -11,13 +11,13 @@ from collections import Counter, defaultdict
 from collections.abc import Callable, Iterable, Iterator, Mapping, Sequence
 from typing import Any, NamedTuple
 
-from simian_army.core.errors import NOTHING_CHANGED, PlatformError, SimianError
-from simian_army.core.log import warn
-from simian_army.core.model import Finding, Json
-from simian_army.core.patterns import Scopes
-from simian_army.core.printed_commands import for_others
-from simian_army.core.text import one_line
-from simian_army.core.values import Value
+from simian_army.core.model.entities import Finding, Json
+from simian_army.core.util.errors import NOTHING_CHANGED, PlatformError, SimianError
+from simian_army.core.util.log import warn
+from simian_army.core.util.patterns import Scopes
+from simian_army.core.util.printed_commands import for_others
+from simian_army.core.util.text import one_line
+from simian_army.core.util.values import Value
 from simian_army.platforms.kubernetes.discovery import Catalog
 from simian_army.platforms.kubernetes.finder import Finder
 from simian_army.platforms.kubernetes.kinds import POLICY_REPORTS, Kind, find_kind

@@ -10,10 +10,10 @@ from typing import NamedTuple
 import msgspec
 from msgspec import Struct, field
 
-from simian_army.core.conversion import convert
-from simian_army.core.errors import PlatformError
-from simian_army.core.patterns import Scopes
-from simian_army.core.ports.kubernetes import PolicyViolation
+from simian_army.core.plugins.ports.kubernetes import PolicyViolation
+from simian_army.core.util.conversion import convert
+from simian_army.core.util.errors import PlatformError
+from simian_army.core.util.patterns import Scopes
 from simian_army.platforms.kubernetes.finder import Finder
 from simian_army.platforms.kubernetes.listing import ObjectLists
 from simian_army.platforms.kubernetes.metadata import Entry

@@ -8,10 +8,10 @@ from __future__ import annotations
 from collections.abc import Collection, Iterator
 from datetime import datetime, timedelta
 
-from simian_army.core.kubernetes.capacity import is_placeholder
-from simian_army.core.kubernetes.pods import Preemption
-from simian_army.core.model import Json
-from simian_army.core.text import MAX_NAME, one_line
+from simian_army.core.model.entities import Json
+from simian_army.core.model.kubernetes.capacity import is_placeholder
+from simian_army.core.model.kubernetes.pods import Preemption
+from simian_army.core.util.text import MAX_NAME, one_line
 from simian_army.platforms.kubernetes.facts import at
 from simian_army.platforms.kubernetes.finder import Finder
 from simian_army.platforms.kubernetes.kinds import EVENT, POD

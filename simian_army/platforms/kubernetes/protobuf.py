@@ -11,8 +11,8 @@ from datetime import UTC, datetime, timedelta
 from functools import cache
 from itertools import islice
 
-from simian_army.core.conversion import convert
-from simian_army.core.text import MAX_NAME, limited_texts
+from simian_army.core.util.conversion import convert
+from simian_army.core.util.text import MAX_NAME, limited_texts
 from simian_army.platforms.kubernetes.errors import strange
 from simian_army.platforms.kubernetes.metadata import (
     PLAIN,

@@ -5,7 +5,7 @@ from __future__ import annotations
 from collections.abc import Iterator, Sequence
 from typing import Any
 
-from simian_army.core.values import Value
+from simian_army.core.util.values import Value
 from simian_army.platforms.kubernetes.permissions import Grant, Program
 
 RBAC = "rbac.authorization.k8s.io"

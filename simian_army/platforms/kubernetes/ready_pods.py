@@ -6,8 +6,8 @@ from collections import defaultdict
 from collections.abc import Mapping, Sequence
 from typing import Any, TypedDict
 
-from simian_army.core.conversion import Decoder, create_decoder
-from simian_army.core.values import Value
+from simian_army.core.util.conversion import Decoder, create_decoder
+from simian_army.core.util.values import Value
 from simian_army.platforms.kubernetes.facts import at, ready
 from simian_army.platforms.kubernetes.kinds import KINDS, POD
 from simian_army.platforms.kubernetes.listing import MetadataLists, ObjectLists

@@ -4,11 +4,11 @@ from __future__ import annotations
 
 from collections.abc import Iterator, Mapping, Sequence
 
-from simian_army.core.errors import Forbidden
-from simian_army.core.model import Json
-from simian_army.core.resilience.discovery import Source
-from simian_army.core.text import join_first
-from simian_army.core.values import Value
+from simian_army.core.model.entities import Json
+from simian_army.core.model.resilience.discovery import Source
+from simian_army.core.util.errors import Forbidden
+from simian_army.core.util.text import join_first
+from simian_army.core.util.values import Value
 from simian_army.platforms.kubernetes.pod_settings import pod_settings
 from simian_army.platforms.kubernetes.service_names import ServiceName, schemes_in, services_in
 

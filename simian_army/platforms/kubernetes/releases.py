@@ -6,9 +6,9 @@ from collections.abc import Sequence
 from contextlib import suppress
 from datetime import datetime, timedelta
 
-from simian_army.core.errors import Forbidden
-from simian_army.core.kubernetes.pods import template_of
-from simian_army.core.values import replace
+from simian_army.core.model.kubernetes.pods import template_of
+from simian_army.core.util.errors import Forbidden
+from simian_army.core.util.values import replace
 from simian_army.platforms.kubernetes.facts import items_at
 from simian_army.platforms.kubernetes.finder import Finder
 from simian_army.platforms.kubernetes.kinds import KINDS, READ

@@ -6,7 +6,7 @@ from collections.abc import Sequence
 from typing import Any
 from urllib.parse import urlencode
 
-from simian_army.core.values import Value
+from simian_army.core.util.values import Value
 from simian_army.platforms.kubernetes.kinds import Kind
 
 type Header = tuple[str, str]

@@ -7,12 +7,12 @@ from __future__ import annotations
 
 from collections.abc import Iterator, Mapping, Sequence
 
-from simian_army.core.errors import Gone, PlatformError
-from simian_army.core.kubernetes.capacity import CONTROL_PLANE_TAINTS
-from simian_army.core.kubernetes.label_selectors import compile_selector
-from simian_army.core.kubernetes.workload_facts import Obstacle, StrandedPod
-from simian_army.core.model import Json
-from simian_army.core.values import Value, replace
+from simian_army.core.model.entities import Json
+from simian_army.core.model.kubernetes.capacity import CONTROL_PLANE_TAINTS
+from simian_army.core.model.kubernetes.label_selectors import compile_selector
+from simian_army.core.model.kubernetes.workload_facts import Obstacle, StrandedPod
+from simian_army.core.util.errors import Gone, PlatformError
+from simian_army.core.util.values import Value, replace
 from simian_army.platforms.kubernetes.facts import at, items_at
 from simian_army.platforms.kubernetes.kinds import AUTOSCALER_STATUS, CONFIGMAP, VOLUME
 from simian_army.platforms.kubernetes.listing import ObjectLists

@@ -5,7 +5,7 @@ from __future__ import annotations
 from collections.abc import Callable, Mapping
 from typing import Any
 
-from simian_army.core.model import Json
+from simian_army.core.model.entities import Json
 from simian_army.platforms.kubernetes.kinds import group_of
 
 RECREATE = "Recreate"

@@ -7,11 +7,16 @@ from collections.abc import Collection, Iterable, Iterator, Mapping, Sequence
 from functools import partial
 from ipaddress import ip_address
 
-from simian_army.core.errors import SimianError
-from simian_army.core.kubernetes.services import BLOCKING_SERVERS, named_ports_of, resolve_port, selecting_services
-from simian_army.core.model import Json, Target
-from simian_army.core.reasons import Code, Reason
-from simian_army.core.values import Value, replace
+from simian_army.core.model.entities import Json, Target
+from simian_army.core.model.kubernetes.services import (
+    BLOCKING_SERVERS,
+    named_ports_of,
+    resolve_port,
+    selecting_services,
+)
+from simian_army.core.model.reasons import Code, Reason
+from simian_army.core.util.errors import SimianError
+from simian_army.core.util.values import Value, replace
 from simian_army.platforms.kubernetes.facts import at, items_at, pod_labels
 from simian_army.platforms.kubernetes.platform import Kubernetes
 from simian_army.platforms.kubernetes.service_backends import Backend, match_services, read_endpoints

@@ -14,12 +14,12 @@ from itertools import chain
 from operator import sub
 from typing import Protocol
 
-from simian_army.core.errors import PlatformError
-from simian_army.core.kubernetes.fields import at, items_at
-from simian_army.core.kubernetes.services import NamedPorts, can_reach, is_headless, named_ports_of, selector_of
-from simian_army.core.kubernetes.workload_facts import REVISION_LABELS
-from simian_army.core.model import Json, Selector, Target
-from simian_army.core.values import Value
+from simian_army.core.model.entities import Json, Selector, Target
+from simian_army.core.model.kubernetes.fields import at, items_at
+from simian_army.core.model.kubernetes.services import NamedPorts, can_reach, is_headless, named_ports_of, selector_of
+from simian_army.core.model.kubernetes.workload_facts import REVISION_LABELS
+from simian_army.core.util.errors import PlatformError
+from simian_army.core.util.values import Value
 from simian_army.platforms.kubernetes.listing import run_in_parallel
 from simian_army.platforms.kubernetes.owners import owner_names
 from simian_army.platforms.kubernetes.service_names import ServiceName

@@ -7,7 +7,7 @@ from collections.abc import Iterator
 from itertools import pairwise
 from typing import NamedTuple
 
-from simian_army.core.model import Json
+from simian_army.core.model.entities import Json
 from simian_army.platforms.kubernetes.facts import at
 from simian_army.platforms.kubernetes.pod_settings import pod_settings
 

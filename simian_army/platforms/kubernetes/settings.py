@@ -9,12 +9,12 @@ from pathlib import Path
 
 from msgspec import field
 
-from simian_army.core.amounts import Amount
-from simian_army.core.model import Json
-from simian_army.core.packets import InjectorSettings
-from simian_army.core.ports.kubernetes import HOG_IMAGE, ProxyPodSettings
-from simian_army.core.resilience.settings import ResilienceSettings
-from simian_army.core.values import Value
+from simian_army.core.evidence.packets import InjectorSettings
+from simian_army.core.model.entities import Json
+from simian_army.core.model.resilience.settings import ResilienceSettings
+from simian_army.core.plugins.ports.kubernetes import HOG_IMAGE, ProxyPodSettings
+from simian_army.core.util.amounts import Amount
+from simian_army.core.util.values import Value
 
 NAMESPACE_FILE = Path("/var/run/secrets/kubernetes.io/serviceaccount/namespace")
 """The file from which a pod can read its own namespace."""

@@ -2,8 +2,8 @@
 
 from __future__ import annotations
 
-from simian_army.core.model import Json
-from simian_army.core.ports.kubernetes import KubernetesNearPort
+from simian_army.core.model.entities import Json
+from simian_army.core.plugins.ports.kubernetes import KubernetesNearPort
 from simian_army.platforms.kubernetes.facts import at, items_at
 
 

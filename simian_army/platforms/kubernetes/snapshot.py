@@ -12,12 +12,12 @@ from typing import Any, cast
 
 import msgspec
 
-from simian_army.core.clock import Clock
-from simian_army.core.conversion import convert, create_decoder
-from simian_army.core.errors import PlatformError, Refused
-from simian_army.core.kubernetes.label_selectors import compile_query
-from simian_army.core.patterns import Scopes
-from simian_army.core.values import Value, replace
+from simian_army.core.model.kubernetes.label_selectors import compile_query
+from simian_army.core.util.clock import Clock
+from simian_army.core.util.conversion import convert, create_decoder
+from simian_army.core.util.errors import PlatformError, Refused
+from simian_army.core.util.patterns import Scopes
+from simian_army.core.util.values import Value, replace
 from simian_army.platforms.kubernetes.auth import login
 from simian_army.platforms.kubernetes.client import KubernetesClient, Started
 from simian_army.platforms.kubernetes.errors import Expired, decode_response

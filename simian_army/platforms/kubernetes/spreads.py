@@ -6,9 +6,9 @@ from collections import defaultdict
 from collections.abc import Mapping, Sequence
 from collections.abc import Set as AbstractSet
 
-from simian_army.core.kubernetes.capacity import DEMAND, NodeLoad
-from simian_army.core.kubernetes.label_selectors import LabelMatcher, compile_selector
-from simian_army.core.model import Json, Target
+from simian_army.core.model.entities import Json, Target
+from simian_army.core.model.kubernetes.capacity import DEMAND, NodeLoad
+from simian_army.core.model.kubernetes.label_selectors import LabelMatcher, compile_selector
 from simian_army.platforms.kubernetes.nodes import Node, NodeNeeds
 
 

@@ -1,4 +1,4 @@
-"""Extract an object's container images and revision, to record which version was tested (see ``core/subjects.py``)."""
+"""Extract an object's container images and revision, to record which version was tested."""
 
 from __future__ import annotations
 
@@ -7,8 +7,8 @@ import json
 from collections.abc import Mapping
 from typing import TypedDict
 
-from simian_army.core.model import Json
-from simian_army.core.text import limited
+from simian_army.core.model.entities import Json
+from simian_army.core.util.text import limited
 from simian_army.platforms.kubernetes.facts import at, images_of
 
 MOST = 512

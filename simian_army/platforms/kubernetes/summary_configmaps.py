@@ -4,10 +4,10 @@ from __future__ import annotations
 
 from datetime import datetime
 
-from simian_army.core.errors import Gone
-from simian_army.core.model import Json
-from simian_army.core.patterns import Scopes
-from simian_army.core.values import Value
+from simian_army.core.model.entities import Json
+from simian_army.core.util.errors import Gone
+from simian_army.core.util.patterns import Scopes
+from simian_army.core.util.values import Value
 from simian_army.platforms.kubernetes.facts import at
 from simian_army.platforms.kubernetes.kinds import CONFIGMAP, NAMESPACE
 from simian_army.platforms.kubernetes.listing import ObjectLists, run_in_parallel

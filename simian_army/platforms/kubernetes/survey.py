@@ -5,9 +5,9 @@ from __future__ import annotations
 from collections import defaultdict
 from collections.abc import Iterable, Mapping, Sequence
 
-from simian_army.core.model import NOTHING, Health, Json, Target
-from simian_army.core.patterns import Scopes
-from simian_army.core.values import Value
+from simian_army.core.model.entities import NOTHING, Health, Json, Target
+from simian_army.core.util.patterns import Scopes
+from simian_army.core.util.values import Value
 from simian_army.platforms.kubernetes.disruption_budgets import Limit, list_limits
 from simian_army.platforms.kubernetes.facts import WANTED, at
 from simian_army.platforms.kubernetes.finder import Finder

@@ -15,10 +15,10 @@ from typing import TypedDict
 import msgspec
 from msgspec import Struct, field
 
-from simian_army.core.conversion import create_decoder
-from simian_army.core.kubernetes.pods import CLOCK_SKEW, PodState
-from simian_army.core.model import Json, Target
-from simian_army.core.values import replace
+from simian_army.core.model.entities import Json, Target
+from simian_army.core.model.kubernetes.pods import CLOCK_SKEW, PodState
+from simian_army.core.util.conversion import create_decoder
+from simian_army.core.util.values import replace
 from simian_army.platforms.kubernetes.client import KubernetesClient, Started
 from simian_army.platforms.kubernetes.facts import ready
 from simian_army.platforms.kubernetes.kinds import KINDS, NAMESPACE, POD

@@ -21,9 +21,9 @@ import kubernetes
 import urllib3
 from msgspec import json
 
-from simian_army.core.conversion import decode
-from simian_army.core.http_deadline import Exchange, root_cause, with_deadline
-from simian_army.core.values import Value
+from simian_army.core.util.conversion import decode
+from simian_army.core.util.http_deadline import Exchange, root_cause, with_deadline
+from simian_army.core.util.values import Value
 from simian_army.platforms.kubernetes.errors import NotSentError
 from simian_army.platforms.kubernetes.request import Message
 

@@ -6,10 +6,10 @@ import re
 from collections.abc import Iterable
 from datetime import datetime
 
-from simian_army.core.kubernetes.pod_problems import ProbeKind, WarningEvent, WorkloadProblems
-from simian_army.core.model import Json
-from simian_army.core.text import SHOWN, one_line
-from simian_army.core.values import replace
+from simian_army.core.model.entities import Json
+from simian_army.core.model.kubernetes.pod_problems import ProbeKind, WarningEvent, WorkloadProblems
+from simian_army.core.util.text import SHOWN, one_line
+from simian_army.core.util.values import replace
 from simian_army.platforms.kubernetes.facts import at
 from simian_army.platforms.kubernetes.finder import Finder
 from simian_army.platforms.kubernetes.kinds import EVENT, KINDS, MAKERS

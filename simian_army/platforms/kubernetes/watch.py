@@ -17,11 +17,11 @@ from typing import Annotated, Any, ClassVar
 import msgspec
 from msgspec import Struct
 
-from simian_army.core.conversion import Decoder, create_decoder
-from simian_army.core.errors import PlatformError
-from simian_army.core.log import info
-from simian_army.core.threads import in_background
-from simian_army.core.values import Value, replace
+from simian_army.core.util.conversion import Decoder, create_decoder
+from simian_army.core.util.errors import PlatformError
+from simian_army.core.util.log import info
+from simian_army.core.util.threads import in_background
+from simian_army.core.util.values import Value, replace
 from simian_army.platforms.kubernetes.client import OnOpen
 from simian_army.platforms.kubernetes.errors import decode_response
 from simian_army.platforms.kubernetes.kinds import KINDS, MAKERS, NAMESPACE, POD

@@ -9,11 +9,11 @@ from urllib.parse import urlsplit
 
 from msgspec import Struct, field
 
-from simian_army.core.clock import Clock
-from simian_army.core.conversion import create_decoder
-from simian_army.core.errors import Gone, PlatformError
-from simian_army.core.ports.kubernetes import ExtensionService
-from simian_army.core.threads import in_background
+from simian_army.core.plugins.ports.kubernetes import ExtensionService
+from simian_army.core.util.clock import Clock
+from simian_army.core.util.conversion import create_decoder
+from simian_army.core.util.errors import Gone, PlatformError
+from simian_army.core.util.threads import in_background
 from simian_army.platforms.kubernetes.client import KubernetesClient
 from simian_army.platforms.kubernetes.errors import Expired, decode_response
 from simian_army.platforms.kubernetes.facts import at

@@ -4,8 +4,8 @@ from __future__ import annotations
 
 import threading
 
-from simian_army.core.errors import Refused, SimianError
-from simian_army.core.model import Json, Target
+from simian_army.core.model.entities import Json, Target
+from simian_army.core.util.errors import Refused, SimianError
 from simian_army.platforms.kubernetes.facts import ANNOTATIONS, at
 from simian_army.platforms.kubernetes.platform import Kubernetes
 

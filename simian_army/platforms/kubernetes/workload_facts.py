@@ -1,7 +1,7 @@
 """Look up the objects related to workloads, such as their disruption budgets, autoscalers and Services.
 
 A few list requests cover many workloads. The results go in ``Target.facts``, under the keys defined in
-``core/kubernetes/workload_facts.py``.
+``core/model/kubernetes/workload_facts.py``.
 """
 
 from __future__ import annotations
@@ -12,10 +12,8 @@ from functools import partial
 
 import msgspec
 
-from simian_army.core.amounts import Amount
-from simian_army.core.errors import PlatformError
-from simian_army.core.grouping import group_by
-from simian_army.core.kubernetes.workload_facts import (
+from simian_army.core.model.entities import Json
+from simian_army.core.model.kubernetes.workload_facts import (
     API_EXTENSIONS,
     AUTOSCALERS,
     BUDGET_STATUS,
@@ -38,9 +36,11 @@ from simian_army.core.kubernetes.workload_facts import (
     ServedBy,
     minimum_pods,
 )
-from simian_army.core.log import warn
-from simian_army.core.model import Json
-from simian_army.core.values import Value, replace
+from simian_army.core.util.amounts import Amount
+from simian_army.core.util.errors import PlatformError
+from simian_army.core.util.grouping import group_by
+from simian_army.core.util.log import warn
+from simian_army.core.util.values import Value, replace
 from simian_army.platforms.kubernetes.admission import (
     Extensions,
     list_api_services,

@@ -2,9 +2,9 @@
 
 from __future__ import annotations
 
-from simian_army.core.errors import PlatformError
-from simian_army.core.model import Health, Target
-from simian_army.core.values import Value
+from simian_army.core.model.entities import Health, Target
+from simian_army.core.util.errors import PlatformError
+from simian_army.core.util.values import Value
 from simian_army.platforms.kubernetes.platform import Kubernetes
 
 NAMED_KINDS = ("Deployment", "StatefulSet", "DaemonSet")

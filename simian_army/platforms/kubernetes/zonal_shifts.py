@@ -7,9 +7,9 @@ from __future__ import annotations
 
 from collections.abc import Mapping
 
-from simian_army.core.errors import Forbidden
-from simian_army.core.model import Health
-from simian_army.core.values import replace
+from simian_army.core.model.entities import Health
+from simian_army.core.util.errors import Forbidden
+from simian_army.core.util.values import replace
 from simian_army.platforms.kubernetes.facts import items_at
 from simian_army.platforms.kubernetes.kinds import NODE
 from simian_army.platforms.kubernetes.listing import ObjectLists

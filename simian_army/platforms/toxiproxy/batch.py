@@ -11,9 +11,9 @@ from typing import Any
 
 from msgspec import Struct, field
 
-from simian_army.core.clock import Clock
-from simian_army.core.errors import SimianError
-from simian_army.core.ports.toxiproxy import Removal
+from simian_army.core.plugins.ports.toxiproxy import Removal
+from simian_army.core.util.clock import Clock
+from simian_army.core.util.errors import SimianError
 from simian_army.platforms.toxiproxy.client import Blocked
 from simian_army.platforms.toxiproxy.server import ProxyServer, names_on
 

@@ -6,8 +6,8 @@ import ipaddress
 from collections.abc import Iterator, Sequence
 from urllib.parse import urlsplit
 
-from simian_army.core.errors import PlatformError
-from simian_army.core.model import Evidence, Selector
+from simian_army.core.model.entities import Evidence, Selector
+from simian_army.core.util.errors import PlatformError
 from simian_army.platforms.toxiproxy.server import ProxyServer, selected_servers
 
 

@@ -16,10 +16,10 @@ from toxiproxy import Proxy, Toxiproxy
 from toxiproxy.api import validate_response
 from toxiproxy.exceptions import InvalidToxic, NotFound, ProxyExists
 
-from simian_army.core.clock import Clock
-from simian_army.core.errors import Forbidden, Gone, PlatformError, Refused, SimianError, Unknown
-from simian_army.core.http_client import HttpClient, HttpError
-from simian_army.core.server_clock import ServerDate, server_date
+from simian_army.core.model.server_clock import ServerDate, server_date
+from simian_army.core.util.clock import Clock
+from simian_army.core.util.errors import Forbidden, Gone, PlatformError, Refused, SimianError, Unknown
+from simian_army.core.util.http_client import HttpClient, HttpError
 from simian_army.platforms import user_agent
 
 TRIES = 3

@@ -13,10 +13,10 @@ import re
 from collections.abc import Iterator, Sequence
 from datetime import UTC, datetime
 
-from simian_army.core.errors import UsageError
-from simian_army.core.log import warn
-from simian_army.core.model import Json, Mark
-from simian_army.core.values import replace
+from simian_army.core.model.entities import Json, Mark
+from simian_army.core.util.errors import UsageError
+from simian_army.core.util.log import warn
+from simian_army.core.util.values import replace
 from simian_army.platforms.toxiproxy.settings import ToxiproxySettings
 
 _MAC_LENGTH = 16

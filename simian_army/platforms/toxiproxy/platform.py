@@ -8,13 +8,13 @@ from concurrent.futures import ThreadPoolExecutor
 from functools import partial
 from typing import Any
 
-from simian_army.core.clock import Clock, SystemClock
-from simian_army.core.errors import PlatformError, SimianError, WrongPlace
-from simian_army.core.model import Evidence, Health, Identity, Json, Mark, Selector, Target
-from simian_army.core.ports.toxiproxy import Removal
-from simian_army.core.protocols import FaultKind
-from simian_army.core.server_clock import read_clocks
-from simian_army.core.values import Value, replace
+from simian_army.core.model.entities import Evidence, Health, Identity, Json, Mark, Selector, Target
+from simian_army.core.model.server_clock import read_clocks
+from simian_army.core.plugins.ports.toxiproxy import Removal
+from simian_army.core.plugins.protocols import FaultKind
+from simian_army.core.util.clock import Clock, SystemClock
+from simian_army.core.util.errors import PlatformError, SimianError, WrongPlace
+from simian_army.core.util.values import Value, replace
 from simian_army.platforms.toxiproxy.batch import Toxic, remove_toxics
 from simian_army.platforms.toxiproxy.checks import check_answers, check_exposure, check_selector
 from simian_army.platforms.toxiproxy.client import ToxiproxyClient

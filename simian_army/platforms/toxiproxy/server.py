@@ -10,13 +10,13 @@ from operator import attrgetter
 from typing import Any
 from urllib.parse import quote, urlsplit
 
-from simian_army.core.errors import Gone, PlatformError, Refused, SimianError, Unknown
-from simian_army.core.log import warn
-from simian_army.core.model import Json, Selector, Target
-from simian_army.core.patterns import Scopes
-from simian_army.core.ports.toxiproxy import differences, validated
-from simian_army.core.text import MAX_LENGTH
-from simian_army.core.values import replace
+from simian_army.core.model.entities import Json, Selector, Target
+from simian_army.core.plugins.ports.toxiproxy import differences, validated
+from simian_army.core.util.errors import Gone, PlatformError, Refused, SimianError, Unknown
+from simian_army.core.util.log import warn
+from simian_army.core.util.patterns import Scopes
+from simian_army.core.util.text import MAX_LENGTH
+from simian_army.core.util.values import replace
 from simian_army.platforms.toxiproxy.client import VERSION, QuotedName, ToxiproxyClient, bind_library, object_of
 from simian_army.platforms.toxiproxy.marks import without_number
 

@@ -2,9 +2,9 @@
 
 from __future__ import annotations
 
-from simian_army.core.errors import ConfigError, Mistake
-from simian_army.core.text import split_url
-from simian_army.core.values import Value
+from simian_army.core.util.errors import ConfigError, Mistake
+from simian_army.core.util.text import split_url
+from simian_army.core.util.values import Value
 
 
 class ToxiproxySettings(Value):

@@ -11,12 +11,12 @@ from collections.abc import Callable
 from contextlib import suppress
 from dataclasses import dataclass, field
 
-from simian_army.core.clock import Clock, wait_until
-from simian_army.core.errors import STOPPING, Refused
-from simian_army.core.events import HeldFault
-from simian_army.core.key_ids import key_id
-from simian_army.core.printed_commands import simian
-from simian_army.core.reasons import Reason
+from simian_army.core.events.event import HeldFault
+from simian_army.core.model.reasons import Reason
+from simian_army.core.util.clock import Clock, wait_until
+from simian_army.core.util.errors import STOPPING, Refused
+from simian_army.core.util.key_ids import key_id
+from simian_army.core.util.printed_commands import simian
 from simian_army.recovery.watchdog.heartbeat import HeartbeatReader, HeartbeatWriter
 from simian_army.recovery.watchdog.record import Record, record_name, to_text
 from simian_army.recovery.watchdog.store import RecordsError, RecordStore

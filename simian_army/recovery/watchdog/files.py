@@ -11,7 +11,7 @@ from typing import IO
 
 from msgspec import Struct, field
 
-from simian_army.core.files import replace_file
+from simian_army.core.util.files import replace_file
 from simian_army.recovery.watchdog.store import RecordsError, Role, StoredRecord
 
 # The file name suffixes for a fault's record and its status files. Do not change them: existing files use them.

@@ -11,7 +11,7 @@ from itertools import count
 
 from msgspec import Struct, field
 
-from simian_army.core.clock import Clock
+from simian_army.core.util.clock import Clock
 from simian_army.recovery.watchdog.store import RecordStore, Role
 
 INTERVAL = 1.0

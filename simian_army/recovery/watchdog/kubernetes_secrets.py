@@ -7,9 +7,9 @@ from collections.abc import Iterator, Mapping, Sequence
 from contextlib import contextmanager, suppress
 from typing import Any
 
-from simian_army.core.errors import Conflict, Gone, PlatformError, Refused
-from simian_army.core.ports.kubernetes import SecretsPort
-from simian_army.core.values import Value
+from simian_army.core.plugins.ports.kubernetes import SecretsPort
+from simian_army.core.util.errors import Conflict, Gone, PlatformError, Refused
+from simian_army.core.util.values import Value
 from simian_army.recovery.watchdog.store import RecordsError, Role, StoredRecord
 
 RECORD = "simian-army/record"

@@ -9,12 +9,12 @@ from collections.abc import Mapping, Sequence
 from datetime import UTC, datetime
 from typing import Any
 
-from simian_army.core.clock import Clock
-from simian_army.core.events import HeldFault, Run
-from simian_army.core.fault_events import fault_json, fault_of_json
-from simian_army.core.model import Fault, Json, Mark
-from simian_army.core.payloads.faults import EndData
-from simian_army.core.values import Value
+from simian_army.core.events.event import HeldFault, Run
+from simian_army.core.events.fault_events import fault_json, fault_of_json
+from simian_army.core.events.payloads.faults import EndData
+from simian_army.core.model.entities import Fault, Json, Mark
+from simian_army.core.util.clock import Clock
+from simian_army.core.util.values import Value
 from simian_army.recovery.watchdog.heartbeat import latest_heartbeat
 from simian_army.recovery.watchdog.store import RecordStore, StoredRecord
 from simian_army.results.revert_failures import RevertFailure

@@ -12,12 +12,12 @@ from dataclasses import dataclass, field
 from datetime import datetime
 from functools import partial
 
-from simian_army.core.clock import Clock
-from simian_army.core.events import HeldFault
+from simian_army.core.events.event import HeldFault
 from simian_army.core.fault_options import FaultKinds
-from simian_army.core.key_ids import key_id
-from simian_army.core.model import Evidence
-from simian_army.core.reasons import Code
+from simian_army.core.model.entities import Evidence
+from simian_army.core.model.reasons import Code
+from simian_army.core.util.clock import Clock
+from simian_army.core.util.key_ids import key_id
 from simian_army.engine.revert import HEAD_START, STUCK_AFTER, batches, revert_batch
 from simian_army.recovery.watchdog.heartbeat import (
     CLOCK_TOLERANCE,

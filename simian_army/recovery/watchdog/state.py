@@ -6,12 +6,12 @@ from collections.abc import Iterator, Mapping, Sequence
 from datetime import datetime, timedelta
 from typing import Any
 
-from simian_army.core.backends import Ledger
-from simian_army.core.clock import Clock
-from simian_army.core.events import ENDS, AuditEvent, HeldFault, Phase
-from simian_army.core.payloads.faults import IntentData
-from simian_army.core.reasons import Code
-from simian_army.core.values import Value
+from simian_army.core.events.backends import Ledger
+from simian_army.core.events.event import ENDS, AuditEvent, HeldFault, Phase
+from simian_army.core.events.payloads.faults import IntentData
+from simian_army.core.model.reasons import Code
+from simian_army.core.util.clock import Clock
+from simian_army.core.util.values import Value
 from simian_army.recovery.watchdog.client import HEARTBEAT_TIMEOUT
 from simian_army.recovery.watchdog.heartbeat import time_of
 from simian_army.recovery.watchdog.record import CheckedRecord, SignedRecords

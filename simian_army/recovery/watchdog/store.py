@@ -9,8 +9,8 @@ from __future__ import annotations
 from collections.abc import Sequence
 from typing import Literal, Protocol
 
-from simian_army.core.errors import SimianError
-from simian_army.core.values import Value
+from simian_army.core.util.errors import SimianError
+from simian_army.core.util.values import Value
 
 type Role = Literal["agent", "undertaker"]
 """The process that writes a heartbeat: the agent, or the watchdog, which is called ``undertaker`` in stored data."""

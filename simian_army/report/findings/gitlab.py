@@ -7,8 +7,8 @@ from collections.abc import Iterator, Sequence
 from hashlib import sha256
 from typing import Any
 
-from simian_army.core.model import Finding
-from simian_army.core.targets import file_lines_of
+from simian_army.core.model.entities import Finding
+from simian_army.core.model.targets import file_lines_of
 from simian_army.report.findings.file_lines import path_in_repository
 
 SEVERITIES = {"error": "major", "warning": "minor"}

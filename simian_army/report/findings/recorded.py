@@ -5,9 +5,9 @@ from __future__ import annotations
 from collections.abc import Iterable, Sequence
 from datetime import datetime
 
-from simian_army.core.events import AuditEvent, target_name
-from simian_army.core.payloads.findings import FindingData
-from simian_army.core.values import Value
+from simian_army.core.events.event import AuditEvent, target_name
+from simian_army.core.events.payloads.findings import FindingData
+from simian_army.core.util.values import Value
 from simian_army.results.coverage import TESTS, WorkloadCoverage
 
 _RANKS = {"error": 0, "warning": 1}

@@ -10,9 +10,9 @@ from pathlib import Path
 from typing import Any
 from urllib.parse import quote
 
-from simian_army.core.model import NOTHING, Finding
-from simian_army.core.targets import file_lines_of
-from simian_army.core.text import decode, printable
+from simian_army.core.model.entities import NOTHING, Finding
+from simian_army.core.model.targets import file_lines_of
+from simian_army.core.util.text import decode, printable
 from simian_army.report.findings.file_lines import hash_lines, path_in_repository
 
 SCHEMA = "https://docs.oasis-open.org/sarif/sarif/v2.1.0/errata01/os/schemas/sarif-schema-2.1.0.json"

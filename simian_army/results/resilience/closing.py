@@ -8,9 +8,9 @@ from __future__ import annotations
 from collections.abc import Iterable, Mapping
 from math import inf
 
-from simian_army.core.resilience.experiments import Conditions, Experiment
-from simian_army.core.resilience.model import ResilienceReport, ResilienceTest, Weakness
-from simian_army.core.values import replace
+from simian_army.core.model.resilience.experiments import Conditions, Experiment
+from simian_army.core.model.resilience.model import ResilienceReport, ResilienceTest, Weakness
+from simian_army.core.util.values import replace
 
 type Unsettled = Mapping[tuple[str, str], tuple[Experiment, ...]]
 """The experiments that have yet to pass, oldest first, keyed by test title and weakness ID."""

@@ -7,8 +7,8 @@ from typing import Annotated, Literal, get_args
 
 from msgspec import Meta
 
-from simian_army.core.resilience.dependency_facts import ORIGINAL_COLUMNS, Cell, DependencyFacts, RouteFacts
-from simian_army.core.values import Value
+from simian_army.core.model.resilience.dependency_facts import ORIGINAL_COLUMNS, Cell, DependencyFacts, RouteFacts
+from simian_army.core.util.values import Value
 
 RouteEffect = Literal["hangs", "fails", "slows down", "recovers", "works", "not used"]
 """The effects on the tested routes, worst first."""

@@ -7,11 +7,17 @@ from typing import Any
 
 from msgspec import structs, to_builtins
 
-from simian_army.core.resilience.dependency_facts import SILENT_FAILOVER, Cell, Column, DependencyFacts, RouteFacts
-from simian_army.core.resilience.model import ResilienceReport
-from simian_army.core.resilience.routes import route_json
-from simian_army.core.text import counted
-from simian_army.core.values import Value
+from simian_army.core.model.resilience.dependency_facts import (
+    SILENT_FAILOVER,
+    Cell,
+    Column,
+    DependencyFacts,
+    RouteFacts,
+)
+from simian_army.core.model.resilience.model import ResilienceReport
+from simian_army.core.model.resilience.routes import route_json
+from simian_army.core.util.text import counted
+from simian_army.core.util.values import Value
 
 AT_STARTUP = "AT STARTUP"
 NOT_MEASURED = "not measured"

@@ -6,8 +6,8 @@ from typing import Any
 
 from msgspec import to_builtins
 
-from simian_army.core.resilience.model import ResilienceReport
-from simian_army.core.resilience.routes import route_json
+from simian_army.core.model.resilience.model import ResilienceReport
+from simian_army.core.model.resilience.routes import route_json
 from simian_army.results.resilience.result import annotate_command
 
 SCHEDULED = "Scheduled tests cover only the routes and dependencies in annotations. To add those found here:"

@@ -5,7 +5,7 @@ from __future__ import annotations
 from datetime import date, timedelta
 from shlex import quote
 
-from simian_army.core.resilience.model import ResilienceReport, Weakness, is_local
+from simian_army.core.model.resilience.model import ResilienceReport, Weakness, is_local
 from simian_army.results.resilience.result import annotate_command
 
 EXEMPT_FOR = timedelta(days=90)

@@ -7,13 +7,13 @@ from datetime import datetime
 
 from msgspec import Struct, field, structs
 
-from simian_army.core.backends import Ledger
-from simian_army.core.events import AuditEvent, Phase
-from simian_army.core.payloads.results import ResilienceData
-from simian_army.core.resilience.experiments import Experiment
-from simian_army.core.resilience.model import ResilienceReport, ResilienceTest, Weakness
-from simian_army.core.subjects import is_other_cluster
-from simian_army.core.values import Value, replace
+from simian_army.core.events.backends import Ledger
+from simian_army.core.events.event import AuditEvent, Phase
+from simian_army.core.events.payloads.results import ResilienceData
+from simian_army.core.model.resilience.experiments import Experiment
+from simian_army.core.model.resilience.model import ResilienceReport, ResilienceTest, Weakness
+from simian_army.core.model.tested_workloads import is_other_cluster
+from simian_army.core.util.values import Value, replace
 from simian_army.results.resilience.closing import apply_report, without_doubtful_passes
 
 

@@ -15,10 +15,10 @@ from typing import Annotated, Literal
 import msgspec
 from msgspec import Meta
 
-from simian_army.core.conversion import convert, decode
-from simian_army.core.resilience.experiments import Conditions, Experiment
-from simian_army.core.resilience.model import ResilienceReport, ResilienceTest
-from simian_army.core.values import Value, replace
+from simian_army.core.model.resilience.experiments import Conditions, Experiment
+from simian_army.core.model.resilience.model import ResilienceReport, ResilienceTest
+from simian_army.core.util.conversion import convert, decode
+from simian_army.core.util.values import Value, replace
 from simian_army.results.resilience.closing import (
     UNRECORDED,
     Unsettled,

@@ -5,10 +5,10 @@ from __future__ import annotations
 import json
 from collections.abc import Iterator, Mapping, Sequence
 
-from simian_army.core.printed_commands import kubectl
-from simian_army.core.resilience.model import ResilienceReport, ResilienceTest, VerifiedPatch
-from simian_army.core.text import counted
-from simian_army.core.values import replace
+from simian_army.core.model.resilience.model import ResilienceReport, ResilienceTest, VerifiedPatch
+from simian_army.core.util.printed_commands import kubectl
+from simian_army.core.util.text import counted
+from simian_army.core.util.values import replace
 from simian_army.results.model import INCOMPLETE, Result, result
 from simian_army.results.resilience.untested import misses_command_line, not_covered, untested_named, untested_unnamed
 

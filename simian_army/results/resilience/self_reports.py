@@ -9,8 +9,8 @@ from collections.abc import Sequence
 from datetime import datetime
 from typing import Literal
 
-from simian_army.core.text import age
-from simian_army.core.values import Value
+from simian_army.core.util.text import age
+from simian_army.core.util.values import Value
 from simian_army.results.resilience.published import PublishedTest
 
 TITLE = "Self-reported results (not verified)"

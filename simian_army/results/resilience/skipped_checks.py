@@ -4,8 +4,8 @@ from __future__ import annotations
 
 from collections.abc import Iterator, Sequence
 
-from simian_army.core.resilience.model import CheckResult, ResilienceTest
-from simian_army.core.values import Value
+from simian_army.core.model.resilience.model import CheckResult, ResilienceTest
+from simian_army.core.util.values import Value
 
 
 class SkippedChecks(Value):

@@ -4,10 +4,10 @@ from __future__ import annotations
 
 from collections.abc import Iterator, Sequence
 
-from simian_army.core.resilience.dependency_facts import AFTER_DEMOTION, Cell, DependencyFacts
-from simian_army.core.resilience.model import CheckResult, ResilienceReport, ResilienceTest, is_local
-from simian_army.core.resilience.names import DEPENDENCY, SHUTDOWN, STARTUP
-from simian_army.core.text import counted
+from simian_army.core.model.resilience.dependency_facts import AFTER_DEMOTION, Cell, DependencyFacts
+from simian_army.core.model.resilience.model import CheckResult, ResilienceReport, ResilienceTest, is_local
+from simian_army.core.model.resilience.names import DEPENDENCY, SHUTDOWN, STARTUP
+from simian_army.core.util.text import counted
 
 DOES_NOT_APPLY = "does not apply"
 

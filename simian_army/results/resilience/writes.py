@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from simian_army.core.resilience.model import ResilienceReport
+from simian_army.core.model.resilience.model import ResilienceReport
 from simian_army.results.model import Result
 
 

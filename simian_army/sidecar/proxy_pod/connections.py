@@ -9,8 +9,8 @@ from contextlib import suppress
 from ipaddress import IPv6Address, ip_address
 from pathlib import Path
 
-from simian_army.core.clock import Clock
-from simian_army.core.values import Value
+from simian_army.core.util.clock import Clock
+from simian_army.core.util.values import Value
 from simian_army.sidecar.proxy_pod.messages import ProxiedPort
 
 _ESTABLISHED = "01"

@@ -11,8 +11,8 @@ from collections.abc import Callable
 from contextlib import suppress
 from pathlib import Path
 
-from simian_army.core.clock import Clock
-from simian_army.core.values import Value, replace
+from simian_army.core.util.clock import Clock
+from simian_army.core.util.values import Value, replace
 from simian_army.sidecar.proxy_pod.connections import (
     accepted_connections,
     find_hanging,

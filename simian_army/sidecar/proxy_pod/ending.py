@@ -8,9 +8,9 @@ from pathlib import Path
 
 import msgspec
 
-from simian_army.core.clock import Clock
-from simian_army.core.conversion import decode
-from simian_army.core.values import Value
+from simian_army.core.util.clock import Clock
+from simian_army.core.util.conversion import decode
+from simian_army.core.util.values import Value
 from simian_army.sidecar.proxy_pod.messages import CONFIRMED, DELAY_UNTIL, ENDING, Measurement, ProxySpec
 
 

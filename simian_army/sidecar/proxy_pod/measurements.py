@@ -5,7 +5,7 @@ from __future__ import annotations
 from collections.abc import Iterable, Mapping, Sequence
 from typing import Any, Protocol
 
-from simian_army.core.clock import Clock
+from simian_army.core.util.clock import Clock
 from simian_army.sidecar.proxy_pod.measuring_requests import HostGreetings, ServiceRequests
 from simian_army.sidecar.proxy_pod.messages import Measurement, ProxiedPort, ProxySpec
 from simian_army.sidecar.proxy_pod.request_timer import RequestTimer

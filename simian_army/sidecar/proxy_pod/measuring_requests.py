@@ -8,7 +8,7 @@ from collections.abc import Sequence
 from functools import cache
 from http.client import HTTPConnection, HTTPResponse, HTTPSConnection, IncompleteRead
 
-from simian_army.core.values import replace
+from simian_army.core.util.values import replace
 from simian_army.sidecar.proxy_pod.messages import OWN_PROBE, Greeting, ProxiedPort, ProxySpec, ServiceRequest
 
 _MAX_BYTES = 1 << 20

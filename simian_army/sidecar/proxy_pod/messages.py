@@ -17,8 +17,8 @@ from typing import Any, Literal
 
 import msgspec
 
-from simian_army.core.conversion import decode
-from simian_army.core.values import Value, replace
+from simian_army.core.util.conversion import decode
+from simian_army.core.util.values import Value, replace
 
 SPEC_VARIABLE = "SIMIAN_SIDECAR"
 """The environment variable that holds the controller's configuration (a ``ProxySpec``) as JSON."""

@@ -8,7 +8,7 @@ from collections import deque
 from collections.abc import Callable, Sequence
 from http.client import HTTPException
 
-from simian_army.core.clock import Clock
+from simian_army.core.util.clock import Clock
 from simian_army.sidecar.proxy_pod.messages import Measurement
 
 KEPT = 100

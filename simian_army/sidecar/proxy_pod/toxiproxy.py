@@ -9,8 +9,8 @@ from typing import Any
 
 import msgspec
 
-from simian_army.core.conversion import decode
-from simian_army.core.values import Value
+from simian_army.core.util.conversion import decode
+from simian_army.core.util.values import Value
 from simian_army.sidecar.proxy_pod.messages import ProxiedPort
 
 API = "127.0.0.1:8474"

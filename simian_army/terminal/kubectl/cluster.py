@@ -14,10 +14,10 @@ from typing import Any
 from simian_army.app.context import actor
 from simian_army.config.halt import HALT_CONFIGMAP
 from simian_army.config.yaml_text import parse
-from simian_army.core import marks
-from simian_army.core.errors import PlatformError, SimianError, UsageError
-from simian_army.core.printed_commands import plugin_command
-from simian_army.core.values import Value, replace
+from simian_army.core.model import marks
+from simian_army.core.util.errors import PlatformError, SimianError, UsageError
+from simian_army.core.util.printed_commands import plugin_command
+from simian_army.core.util.values import Value, replace
 from simian_army.terminal import output
 from simian_army.terminal.kubectl.flags import without_secrets
 from simian_army.terminal.kubectl.invocation import Invocation

@@ -6,8 +6,8 @@ from collections.abc import Mapping
 from pathlib import Path
 from typing import Any
 
-from simian_army.core.printed_commands import FLEET_NAMESPACE
-from simian_army.core.values import Value
+from simian_army.core.util.printed_commands import FLEET_NAMESPACE
+from simian_army.core.util.values import Value
 
 
 class Invocation(Value):

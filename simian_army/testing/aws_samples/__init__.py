@@ -9,7 +9,7 @@ from abc import ABC, abstractmethod
 from collections.abc import Callable, Mapping, Sequence
 from typing import Any, ClassVar
 
-from simian_army.core.model import Json, Target
+from simian_army.core.model.entities import Json, Target
 from simian_army.embedded.aws import CloudServer
 
 

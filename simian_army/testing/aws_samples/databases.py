@@ -8,7 +8,7 @@ from typing import Any, ClassVar
 
 from botocore.exceptions import ClientError
 
-from simian_army.core.model import Json, Target
+from simian_army.core.model.entities import Json, Target
 from simian_army.embedded.aws import REGION
 from simian_army.embedded.aws_additions.elasticache import ElastiCache
 from simian_army.embedded.aws_additions.rds import Rds

@@ -8,7 +8,7 @@ from typing import Any, ClassVar
 
 from botocore.exceptions import ClientError
 
-from simian_army.core.model import Json, Target
+from simian_army.core.model.entities import Json, Target
 from simian_army.embedded.aws import ACCOUNT, REGION
 from simian_army.embedded.aws_additions.fis import STOPPED_BY_USER, Fis
 from simian_army.platforms.aws.fis import template as fis

@@ -5,7 +5,7 @@ from __future__ import annotations
 from collections.abc import Mapping
 from typing import Any, ClassVar
 
-from simian_army.core.model import Json, Target
+from simian_army.core.model.entities import Json, Target
 from simian_army.embedded.aws_additions.ecs import Ecs
 from simian_army.testing.aws_samples import Samples
 

@@ -7,7 +7,7 @@ from collections.abc import Mapping, Sequence
 from functools import cached_property
 from typing import ClassVar
 
-from simian_army.core.model import Json, Target
+from simian_army.core.model.entities import Json, Target
 from simian_army.embedded.aws_additions.zonal_shifts import TargetHealth, ZonalShifts
 from simian_army.platforms.aws.facts import tag_list, tags_of
 from simian_army.platforms.aws.zonal_shifts import Shift

@@ -5,9 +5,9 @@ from __future__ import annotations
 from dataclasses import dataclass, replace
 from typing import Any
 
-from simian_army.core.errors import SimianError, Unknown
-from simian_army.core.marks import RETAINED
-from simian_army.core.model import Evidence, Fault, Json, Mark
+from simian_army.core.model.entities import Evidence, Fault, Json, Mark
+from simian_army.core.model.marks import RETAINED
+from simian_army.core.util.errors import SimianError, Unknown
 from simian_army.testing.diff import FOREIGN_VALUE, changed_paths, fields_of, revert_errors
 from simian_army.testing.lifecycle import FaultHarness, expect, expect_unchanged
 

@@ -7,8 +7,8 @@ from contextlib import suppress
 from dataclasses import replace
 from itertools import count, takewhile
 
-from simian_army.core.errors import NOTHING_CHANGED, SimianError
-from simian_army.core.model import Evidence
+from simian_army.core.model.entities import Evidence
+from simian_army.core.util.errors import NOTHING_CHANGED, SimianError
 from simian_army.testing.diff import changed_paths, path_text, revert_errors
 from simian_army.testing.lifecycle import FaultHarness, Nonconformity, expect
 from simian_army.testing.port_failures import CallWatcher, Failure, ProcessDied, TooManyCalls

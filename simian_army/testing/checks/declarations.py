@@ -7,9 +7,9 @@ from collections.abc import Iterator
 from typing import cast
 
 from simian_army.core.fault_options import FaultOptions
-from simian_army.core.model import Fault, Json, Mark, Target
-from simian_army.core.protocols import FaultKind
-from simian_army.core.proxy_faults import PROXY_POD_FAULTS, ProxyPodFault
+from simian_army.core.model.entities import Fault, Json, Mark, Target
+from simian_army.core.model.proxy_faults import PROXY_POD_FAULTS, ProxyPodFault
+from simian_army.core.plugins.protocols import FaultKind
 from simian_army.testing.diff import json_error
 from simian_army.testing.lifecycle import FaultHarness, expect
 

@@ -6,9 +6,9 @@ from collections.abc import Sequence
 from contextlib import suppress
 from dataclasses import replace
 
-from simian_army.core.errors import SimianError
 from simian_army.core.fault_options import FaultOptions
-from simian_army.core.model import COMPLETED, Evidence
+from simian_army.core.model.entities import COMPLETED, Evidence
+from simian_army.core.util.errors import SimianError
 from simian_army.testing.diff import changed_paths, path_text
 from simian_army.testing.lifecycle import FaultHarness, expect, expect_unchanged
 

@@ -5,10 +5,10 @@ from __future__ import annotations
 from collections.abc import Callable
 from dataclasses import replace
 
-from simian_army.core.errors import SimianError
+from simian_army.core.events.origin import confirm_reverts
 from simian_army.core.fault_options import FaultOptions
-from simian_army.core.model import Evidence, Fault, Mark
-from simian_army.core.origin import confirm_reverts
+from simian_army.core.model.entities import Evidence, Fault, Mark
+from simian_army.core.util.errors import SimianError
 from simian_army.testing.lifecycle import FaultHarness, expect, require_evidence
 from simian_army.testing.world import HasOtherPlaces, OtherPlace
 

@@ -22,7 +22,7 @@ from simian_army.agent.leader.file import FileLeaseStore
 from simian_army.agent.leader.kubernetes import KubernetesLeaseStore
 from simian_army.agent.leader.lease import LeaseStore, RenewedLease
 from simian_army.agent.leader.postgres import PostgresLeaseStore
-from simian_army.core.clock import SystemClock
+from simian_army.core.util.clock import SystemClock
 from simian_army.platforms.kubernetes.own_objects import OwnLease
 from simian_army.platforms.kubernetes.settings import ClusterSettings
 from tools.cluster.waiting import BUSY, until

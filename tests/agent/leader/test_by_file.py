@@ -10,7 +10,7 @@ import pytest
 
 from simian_army.agent.leader.file import FileLeaseStore
 from simian_army.agent.leader.lease import RenewedLease
-from simian_army.core.errors import NotLeader
+from simian_army.core.util.errors import NotLeader
 from tests.agent.leader.contender import CLOCK
 
 

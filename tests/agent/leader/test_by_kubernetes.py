@@ -13,8 +13,8 @@ import pytest
 
 from simian_army.agent.leader.kubernetes import KubernetesLeaseStore
 from simian_army.agent.leader.lease import RenewedLease
-from simian_army.core.errors import Conflict
-from simian_army.core.model import Json
+from simian_army.core.model.entities import Json
+from simian_army.core.util.errors import Conflict
 from simian_army.embedded.kube.request import Request
 from simian_army.embedded.kube.server import KubeServer
 from simian_army.embedded.kube.store import Key

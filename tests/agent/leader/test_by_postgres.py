@@ -10,7 +10,7 @@ import pytest
 
 from simian_army.agent.leader.lease import RenewedLease
 from simian_army.agent.leader.postgres import PostgresLeaseStore
-from simian_army.core.errors import LedgerError, NotLeader
+from simian_army.core.util.errors import LedgerError, NotLeader
 from tests.agent.leader.contender import CLOCK
 from tests.refusing import refusing_port
 from tools.cluster.postgres import PASSWORD, Postgres

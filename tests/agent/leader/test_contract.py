@@ -11,7 +11,7 @@ from pathlib import Path
 import pytest
 
 from simian_army.agent.leader.lease import RenewedLease
-from simian_army.core.errors import NotLeader
+from simian_army.core.util.errors import NotLeader
 from simian_army.embedded.kube.server import KubeServer
 from tests.agent.leader.contender import CLOCK, DURATION, RENEW, Contender, Place, contender
 from tools.cluster.plane import Cluster

@@ -12,7 +12,7 @@ from hypothesis import given
 from hypothesis import strategies as st
 
 from simian_army.agent.leader.lease import RenewedLease
-from simian_army.core.errors import NotLeader, PlatformError
+from simian_army.core.util.errors import NotLeader, PlatformError
 from tests.engine.fakes import FakeClock
 
 

@@ -7,8 +7,8 @@ from functools import partial
 
 import pytest
 
-from simian_army.core.errors import LedgerError
-from simian_army.core.events import EventFactory, Phase
+from simian_army.core.events.event import EventFactory, Phase
+from simian_army.core.util.errors import LedgerError
 from simian_army.judge.losses.ledger_history import LedgerHistory
 from simian_army.ledger.ledger import SqlLedger
 from simian_army.testing import FakeClock

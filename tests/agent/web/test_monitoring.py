@@ -16,7 +16,7 @@ from simian_army.agent.web.monitoring import LIMITS, serving_monitoring
 from simian_army.agent.web.server import Limits
 from simian_army.app.context import read_config
 from simian_army.app.monitoring import open_monitoring_socket
-from simian_army.core.errors import ConfigError
+from simian_army.core.util.errors import ConfigError
 from simian_army.monitoring.health import Reply
 from tests.capabilities import needs_ipv6, needs_loopback_range
 

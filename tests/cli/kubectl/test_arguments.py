@@ -8,7 +8,7 @@ from pathlib import Path
 import pytest
 
 from simian_army.cli.kubectl.arguments import parse_command, parse_invocation
-from simian_army.core.errors import UsageError
+from simian_army.core.util.errors import UsageError
 from simian_army.terminal.kubectl.flags import without_secrets
 from simian_army.terminal.kubectl.invocation import FleetCommand, Invocation
 

@@ -12,8 +12,8 @@ import sys
 import pytest
 import yaml
 
-from simian_army.core.model import Fault
-from simian_army.core.versions import PROTOCOL
+from simian_army.core.model.entities import Fault
+from simian_army.core.model.protocol_version import PROTOCOL
 from tests.cli.kubectl.laptop import ADA, PLUGIN, PLUGIN_MODULE, Laptop, agent_pod, flat
 from tests.stories.failures import find_targets, record_failure
 from tests.stories.shop import Shop

@@ -9,7 +9,7 @@ from pathlib import Path
 
 import pytest
 
-from simian_army.core.events import Phase
+from simian_army.core.events.event import Phase
 from tests.cli.kubectl.laptop import CURRENT_AGENT, PLUGIN_MODULE, Laptop, flat
 from tests.released.snapshot import released_source
 from tests.stories.shop import Shop, events, run_monkey, running_agent

@@ -11,7 +11,7 @@ import pytest
 from simian_army.app.context import read_config
 from simian_army.console.secret import is_valid_secret
 from simian_army.console.tickets import read_ticket
-from simian_army.core.events import Phase
+from simian_army.core.events.event import Phase
 from tests.cli.kubectl.laptop import ADA, AGENT_WITH_POLICY, PLUGIN_MODULE
 from tests.stories.operators.fleet import DENIAL, RESTRICTED, policy, restrict
 from tests.stories.shop import KEY, events, monkey, run_monkey

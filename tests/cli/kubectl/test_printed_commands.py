@@ -7,7 +7,7 @@ from pathlib import Path
 
 import pytest
 
-from simian_army.core.printed_commands import (
+from simian_army.core.util.printed_commands import (
     CHART_CONFIG,
     CONTEXT,
     Destination,

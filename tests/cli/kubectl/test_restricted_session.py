@@ -13,7 +13,7 @@ from http.server import BaseHTTPRequestHandler, ThreadingHTTPServer
 import pytest
 
 from simian_army.cli.kubectl.server import LARGEST_MESSAGE
-from simian_army.core.versions import PROTOCOL
+from simian_army.core.model.protocol_version import PROTOCOL
 from tests.cli.kubectl.laptop import AGENT_WITH_POLICY
 from tests.stories.operators.fleet import policy, restrict
 from tests.stories.shop import EVICT_PODS, Shop, agent_if

@@ -10,7 +10,7 @@ import yaml
 
 from simian_army.cli.kubectl import session_slots
 from simian_army.cli.kubectl.session_slots import count_slots, slot_kind, take_slot
-from simian_army.core.errors import Refused
+from simian_army.core.util.errors import Refused
 from simian_army.testing import FakeClock
 from tests.helm.chart import CHART
 

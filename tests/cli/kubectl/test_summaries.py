@@ -9,7 +9,7 @@ from typing import Any
 
 import pytest
 
-from simian_army.core.values import replace
+from simian_army.core.util.values import replace
 from simian_army.features.summaries.texts import TEXTS
 from simian_army.results.namespace_summary import (
     Denial,

@@ -11,15 +11,15 @@ from hypothesis import given
 from hypothesis import strategies as st
 
 from simian_army.config.observe import listen_address
-from simian_army.core import marks
-from simian_army.core.amounts import Amount
-from simian_army.core.durations import parse_duration
-from simian_army.core.errors import PlatformError, UsageError
-from simian_army.core.kubernetes.label_selectors import compile_query
-from simian_army.core.model import Target
-from simian_army.core.server_clock import server_date
-from simian_army.core.targets import resolve
-from simian_army.core.text import MAX_LENGTH, normalize_server_url, whole_number
+from simian_army.core.model import marks
+from simian_army.core.model.entities import Target
+from simian_army.core.model.kubernetes.label_selectors import compile_query
+from simian_army.core.model.server_clock import server_date
+from simian_army.core.model.targets import resolve
+from simian_army.core.util.amounts import Amount
+from simian_army.core.util.durations import parse_duration
+from simian_army.core.util.errors import PlatformError, UsageError
+from simian_army.core.util.text import MAX_LENGTH, normalize_server_url, whole_number
 from simian_army.platforms import promql
 from simian_army.platforms.aws import groups, tag_queries
 from simian_army.platforms.toxiproxy import marks as toxic_names

@@ -14,8 +14,8 @@ from hypothesis import strategies as st
 from simian_army.app.monitoring import start_monitoring
 from simian_army.config.load import load
 from simian_army.config.yaml_text import DEEPEST, documents, parse
-from simian_army.core.errors import ConfigError, Mistake
-from simian_army.core.text import decode
+from simian_army.core.util.errors import ConfigError, Mistake
+from simian_army.core.util.text import decode
 from tests.config.parsers.texts import changed
 
 FILE = Path("simian.yaml")

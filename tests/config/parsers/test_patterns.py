@@ -11,7 +11,7 @@ from types import FrameType
 
 import pytest
 
-from simian_army.core import reasons
+from simian_army.core.model import reasons
 from simian_army.features.resilience.harness.databases import mysql
 from simian_army.judge.metrics.exports import EXPORTS
 from tests.capabilities import needs_cel
@@ -31,11 +31,11 @@ PUT_TOGETHER = {
     "simian_army.features.resilience.replicas.kubernetes.manifest",  # the escaped names of one dependency
     "simian_army.platforms.promql",  # no pattern, but an argument of that name
     "simian_army.scheduler.windows",  # a separator
-    "simian_army.core.log",  # secrets of the configuration, as they are
-    "simian_army.core.printed_commands",  # the escaped path of the configuration
-    "simian_army.core.resilience.masking",  # the escaped values of a write
+    "simian_army.core.util.log",  # secrets of the configuration, as they are
+    "simian_army.core.util.printed_commands",  # the escaped path of the configuration
+    "simian_army.core.model.resilience.masking",  # the escaped values of a write
     "simian_army.cli.audit",  # the escaped name of a target
-    "simian_army.core.reasons",  # a table, see patterns_in_tables
+    "simian_army.core.model.reasons",  # a table, see patterns_in_tables
     "simian_army.judge.metrics.exports",  # the same
     "simian_army.features.resilience.harness.databases.mysql",  # the same
 }

@@ -9,7 +9,7 @@ import pytest
 from hypothesis import assume, example, given
 from hypothesis import strategies as st
 
-from simian_army.core.kubernetes.label_selectors import KEY, VALUE, compile_query
+from simian_army.core.model.kubernetes.label_selectors import KEY, VALUE, compile_query
 
 TOKEN = re.compile(r"==|!=|[=!(),<>]|[^ \t\r\n=!(),<>]+")
 SIGNS = ("=", "==", "!=", "<", ">")

@@ -11,9 +11,9 @@ import pytest
 from hypothesis import assume, example, given
 from hypothesis import strategies as st
 
-from simian_army.core.amounts import Amount
-from simian_army.core.durations import parse_duration
-from simian_army.core.text import span
+from simian_army.core.util.amounts import Amount
+from simian_army.core.util.durations import parse_duration
+from simian_army.core.util.text import span
 from simian_army.scheduler.calendars.holidays import LEAP_YEAR, YearlyRange
 from simian_army.scheduler.windows import WEEKDAYS, DailyWindow, DateRange, parse_weekdays
 from simian_army.scheduler.working_days import MAX_DAYS, MAX_WORKING_DAYS, Rate, WholeDays, WorkingDays

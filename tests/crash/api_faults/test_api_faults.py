@@ -13,8 +13,8 @@ from types import SimpleNamespace
 
 import pytest
 
-from simian_army.core.events import ENDS, Phase
-from simian_army.core.resilience.names import TEST_POD
+from simian_army.core.events.event import ENDS, Phase
+from simian_army.core.model.resilience.names import TEST_POD
 from simian_army.engine import revert
 from tests.crash.api_faults.faulty_proxy import FaultyProxy, Trouble
 from tests.crash.fleet import FIRE_TIME, MONKEY, Fleet, records

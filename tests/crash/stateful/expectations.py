@@ -14,9 +14,9 @@ from copy import deepcopy
 from dataclasses import dataclass, field
 from typing import Any
 
-from simian_army.core import marks
-from simian_army.core.marks import verify_for_id  # by name: a test replaces it for the product
-from simian_army.core.model import Mark
+from simian_army.core.model import marks
+from simian_army.core.model.entities import Mark
+from simian_army.core.model.marks import verify_for_id  # by name: a test replaces it for the product
 from simian_army.engine.revert import BACKOFF, HEAD_START
 from simian_army.faults.kubernetes.common import nodes
 from simian_army.recovery.watchdog.client import HEARTBEAT_TIMEOUT

@@ -11,11 +11,11 @@ from datetime import timedelta
 from enum import StrEnum
 from typing import Any, ClassVar, Protocol, cast
 
-from simian_army.core import marks
-from simian_army.core.errors import Conflict, Gone, PlatformError, Refused, SimianError, Unknown
 from simian_army.core.fault_options import FaultKinds
-from simian_army.core.model import Evidence, Fault, Health, Identity, Json, Mark, Selector, Target
-from simian_army.core.protocols import FaultKind
+from simian_army.core.model import marks
+from simian_army.core.model.entities import Evidence, Fault, Health, Identity, Json, Mark, Selector, Target
+from simian_army.core.plugins.protocols import FaultKind
+from simian_army.core.util.errors import Conflict, Gone, PlatformError, Refused, SimianError, Unknown
 from simian_army.embedded.kube.errors import ApiError
 from simian_army.embedded.kube.patches import json_patch
 from simian_army.faults.kubernetes.common.base import KubernetesFault

@@ -18,13 +18,13 @@ from uuid import uuid4
 from zoneinfo import ZoneInfo
 
 from simian_army.agent.agent import GRACE
-from simian_army.core import marks
-from simian_army.core.backends import Lease, Ledger
-from simian_army.core.errors import LedgerError
-from simian_army.core.events import EventFactory, HeldFault
-from simian_army.core.model import Halt, Selector
-from simian_army.core.protocols import ConfiguredMonkey, Guard, Platform
-from simian_army.core.reasons import NO_REASON, Reason
+from simian_army.core.events.backends import Lease, Ledger
+from simian_army.core.events.event import EventFactory, HeldFault
+from simian_army.core.model import marks
+from simian_army.core.model.entities import Halt, Selector
+from simian_army.core.model.reasons import NO_REASON, Reason
+from simian_army.core.plugins.protocols import ConfiguredMonkey, Guard, Platform
+from simian_army.core.util.errors import LedgerError
 from simian_army.engine.context import EngineContext
 from simian_army.engine.due_after import DueAfter, OptInHistory
 from simian_army.engine.early_end import consent_objection

@@ -13,10 +13,10 @@ from datetime import datetime
 from functools import cache
 from pathlib import Path
 
-from simian_army.core import marks
-from simian_army.core.events import ENDS, EventFactory, Phase
-from simian_army.core.fault_events import fault_of
-from simian_army.core.model import Fault
+from simian_army.core.events.event import ENDS, EventFactory, Phase
+from simian_army.core.events.fault_events import fault_of
+from simian_army.core.model import marks
+from simian_army.core.model.entities import Fault
 from simian_army.engine.early_end import MAX_HALT_UNKNOWN
 from simian_army.ledger.ledger import SqlLedger
 from simian_army.recovery.watchdog.record import record_name

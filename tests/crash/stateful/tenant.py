@@ -7,7 +7,7 @@ from collections.abc import Callable
 from dataclasses import dataclass
 from typing import Any
 
-from simian_army.core import marks
+from simian_army.core.model import marks
 from tests.crash.stateful.expectations import (
     CHANGED,
     Expectations,

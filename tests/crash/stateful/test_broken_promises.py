@@ -8,9 +8,9 @@ from typing import Any
 
 import pytest
 
-from simian_army.core import marks
-from simian_army.core.events import Phase
-from simian_army.core.model import Evidence
+from simian_army.core.events.event import Phase
+from simian_army.core.model import marks
+from simian_army.core.model.entities import Evidence
 from simian_army.engine import early_end
 from simian_army.engine.active_faults import ActiveFaults
 from simian_army.engine.hold import FaultHolder

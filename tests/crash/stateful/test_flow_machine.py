@@ -23,8 +23,8 @@ from hypothesis.stateful import (
     run_state_machine_as_test,
 )
 
-from simian_army.core import marks
-from simian_army.core.events import Phase
+from simian_army.core.events.event import Phase
+from simian_army.core.model import marks
 from tests.crash.stateful.expectations import OPT_OUT
 from tests.crash.stateful.memory_platform import NAMES, Network
 from tests.crash.stateful.processes import MONKEYS, LedgerState

@@ -6,8 +6,8 @@ from contextlib import closing
 
 import pytest
 
-from simian_army.core import marks
-from simian_army.core.events import Phase
+from simian_army.core.events.event import Phase
+from simian_army.core.model import marks
 from tests.crash.stateful.expectations import has_effect
 from tests.crash.stateful.simulation import Simulation
 from tests.crash.stateful.tenant import change_mark

@@ -8,7 +8,7 @@ from contextlib import suppress
 from socketserver import BaseRequestHandler, ThreadingTCPServer
 from typing import Self
 
-from simian_army.core.clock import SystemClock
+from simian_army.core.util.clock import SystemClock
 from tests.embedded.parity import Json
 from tools.cluster.links import Links
 

@@ -10,8 +10,8 @@ from typing import Any
 
 from simian_army.app.build import App, build_app
 from simian_army.app.context import open_context, read_config
-from simian_army.core.events import Phase
-from simian_army.core.model import Json
+from simian_army.core.events.event import Phase
+from simian_army.core.model.entities import Json
 from simian_army.embedded.aws_additions.fis import Fis
 from simian_army.engine.hold import CONSENT_EVERY
 from simian_army.engine.model import FiredRun

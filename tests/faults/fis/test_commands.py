@@ -6,7 +6,7 @@ import pytest
 
 from simian_army.cli.check import check
 from simian_army.cli.conform import conform
-from simian_army.core.model import Selector
+from simian_army.core.model.entities import Selector
 from simian_army.engine.decisions.advice import CommandBuilder, never
 from simian_army.platforms.aws.fis.template import KIND
 from tests.faults.fis.account import OPTED_IN, Account, stress

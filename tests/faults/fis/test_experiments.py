@@ -10,9 +10,9 @@ import pytest
 
 from simian_army.app.build import App
 from simian_army.cli.revert import revert
-from simian_army.core import marks
-from simian_army.core.events import Phase
-from simian_army.core.model import Mark, Target
+from simian_army.core.events.event import Phase
+from simian_army.core.model import marks
+from simian_army.core.model.entities import Mark, Target
 from simian_army.embedded.aws_additions.base import AwsError, AwsRequest, HttpAnswer, write_error
 from simian_army.embedded.aws_additions.fis import STOP_CONDITION, STOPPED_BY_USER
 from simian_army.engine import observe

@@ -12,10 +12,10 @@ from typing import Any
 import pytest
 
 from simian_army.agent.game_day_steps import GameDayPlan, Step
-from simian_army.core.errors import AlreadyThere, Refused
-from simian_army.core.events import AuditEvent, EventFactory, Phase
-from simian_army.core.fault_events import fault_json
-from simian_army.core.model import Fault, Target
+from simian_army.core.events.event import AuditEvent, EventFactory, Phase
+from simian_army.core.events.fault_events import fault_json
+from simian_army.core.model.entities import Fault, Target
+from simian_army.core.util.errors import AlreadyThere, Refused
 from simian_army.features.gameday.halts import HaltHistory
 from simian_army.features.gameday.log import GameDayLog
 from simian_army.features.gameday.runner import GameDayRunner

@@ -4,9 +4,9 @@ from datetime import UTC, datetime
 
 import pytest
 
-from simian_army.core.events import AuditEvent, EventFactory, Phase
-from simian_army.core.pass_criteria import PassCriteria
-from simian_army.core.payloads.faults import EffectData, EndData, IntentData
+from simian_army.core.events.event import AuditEvent, EventFactory, Phase
+from simian_army.core.events.payloads.faults import EffectData, EndData, IntentData
+from simian_army.core.evidence.pass_criteria import PassCriteria
 from simian_army.features.gameday.monitor import SteadyStateMonitor
 from simian_army.measuring import route_rules
 from simian_army.measuring.request_stream import RequestSource, RequestStream

@@ -7,9 +7,9 @@ from threading import Event
 
 import pytest
 
-from simian_army.core.events import EventFactory, Run
-from simian_army.core.model import Target
-from simian_army.core.pass_criteria import PassCriteria
+from simian_army.core.events.event import EventFactory, Run
+from simian_army.core.evidence.pass_criteria import PassCriteria
+from simian_army.core.model.entities import Target
 from simian_army.features.gameday.monitor import SteadyStateMonitor
 from simian_army.measuring.sampling import AFTER, SteadyStateRecord
 from simian_army.measuring.timeline import FaultTimeline

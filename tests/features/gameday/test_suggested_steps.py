@@ -2,8 +2,8 @@
 
 from __future__ import annotations
 
-from simian_army.core.kubernetes.workload_facts import PastFault
-from simian_army.core.model import Target
+from simian_army.core.model.entities import Target
+from simian_army.core.model.kubernetes.workload_facts import PastFault
 from simian_army.features.gameday.suggested_steps import WorkloadContext, by_urgency, possible_steps
 
 WEB = Target("kubernetes", "deployment", "uid", "web", "shop", "shop/Deployment/web", None, {})

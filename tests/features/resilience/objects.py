@@ -5,10 +5,10 @@ from __future__ import annotations
 from copy import deepcopy
 from datetime import UTC, datetime, timedelta
 
-from simian_army.core.kubernetes.label_selectors import compile_query
-from simian_army.core.model import Fault, Target
-from simian_army.core.resilience.names import TEST_ENV, TEST_POD
-from simian_army.core.resilience.settings import ResilienceSettings
+from simian_army.core.model.entities import Fault, Target
+from simian_army.core.model.kubernetes.label_selectors import compile_query
+from simian_army.core.model.resilience.names import TEST_ENV, TEST_POD
+from simian_army.core.model.resilience.settings import ResilienceSettings
 from simian_army.embedded.kube.patches import merge
 from simian_army.features.resilience.fault import ResilienceTests
 from simian_army.platforms.kubernetes.facts import at

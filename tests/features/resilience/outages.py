@@ -1,7 +1,7 @@
 """Build the observations of a failure from handwritten periods."""
 
-from simian_army.core.resilience.experiments import Experiment
-from simian_army.core.resilience.settings import ResilienceSettings
+from simian_army.core.model.resilience.experiments import Experiment
+from simian_army.core.model.resilience.settings import ResilienceSettings
 from simian_army.features.resilience.failures import failover
 from simian_army.features.resilience.observations.lifecycle import Lifecycle
 from simian_army.features.resilience.observations.outage import Outage

@@ -11,7 +11,7 @@ from dataclasses import dataclass
 from http.server import BaseHTTPRequestHandler, ThreadingHTTPServer
 from urllib.parse import parse_qs, quote, urlsplit
 
-from simian_army.core.resilience.names import POD_PREFIX
+from simian_army.core.model.resilience.names import POD_PREFIX
 from simian_army.embedded.kube.patches import merge
 from tools.cluster import build, world
 from tools.cluster.api import ApiSaidError

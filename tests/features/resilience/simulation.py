@@ -10,10 +10,10 @@ from contextlib import ExitStack, closing, contextmanager, suppress
 from dataclasses import dataclass, replace
 from unittest.mock import patch
 
-from simian_army.core import values
-from simian_army.core.resilience.model import ResilienceReport, VerifiedPatch
-from simian_army.core.resilience.routes import HttpRequest
-from simian_army.core.resilience.settings import ResilienceSettings
+from simian_army.core.model.resilience.model import ResilienceReport, VerifiedPatch
+from simian_army.core.model.resilience.routes import HttpRequest
+from simian_army.core.model.resilience.settings import ResilienceSettings
+from simian_army.core.util import values
 from simian_army.features.resilience import fixes
 from simian_army.features.resilience.harness import clock
 from simian_army.features.resilience.harness.databases.tap import Taps

@@ -2,8 +2,8 @@
 
 import pytest
 
-from simian_army.core.errors import Refused
-from simian_army.core.resilience.names import TEST_ENV
+from simian_army.core.model.resilience.names import TEST_ENV
+from simian_army.core.util.errors import Refused
 from simian_army.features.resilience.fixes import PreStopSleep
 from simian_army.features.resilience.harness.messages import Step
 from simian_army.features.resilience.replica import Setup

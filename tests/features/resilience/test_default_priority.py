@@ -4,7 +4,7 @@ from __future__ import annotations
 
 import pytest
 
-from simian_army.core.errors import Forbidden, Refused
+from simian_army.core.util.errors import Forbidden, Refused
 from simian_army.features.resilience.replicas.kubernetes.scheduling import (
     PRIORITY_CLASSES,
     UNCHECKED_PRIORITY,

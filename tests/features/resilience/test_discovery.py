@@ -2,11 +2,11 @@
 
 import pytest
 
-from simian_army.core.errors import Forbidden, PlatformError, Refused
-from simian_army.core.printed_commands import Destination, thread_destination
-from simian_army.core.resilience.dependency_facts import DependencyFacts
-from simian_army.core.resilience.discovery import Source
-from simian_army.core.values import replace
+from simian_army.core.model.resilience.dependency_facts import DependencyFacts
+from simian_army.core.model.resilience.discovery import Source
+from simian_army.core.util.errors import Forbidden, PlatformError, Refused
+from simian_army.core.util.printed_commands import Destination, thread_destination
+from simian_army.core.util.values import replace
 from simian_army.features.resilience.harness.messages import Step, decode_spec
 from simian_army.features.resilience.planning.discovery import Peer
 from simian_army.features.resilience.replica import Setup

@@ -2,9 +2,9 @@
 
 import pytest
 
-from simian_army.core.resilience.discovery import RequestPath, Source
-from simian_army.core.resilience.names import DEPENDENCY, SHUTDOWN, STARTUP
-from simian_army.core.values import replace
+from simian_army.core.model.resilience.discovery import RequestPath, Source
+from simian_army.core.model.resilience.names import DEPENDENCY, SHUTDOWN, STARTUP
+from simian_army.core.util.values import replace
 from simian_army.features.resilience.planning.discovery import Findings
 from simian_army.features.resilience.planning.plan import Dependency, candidate_paths
 from tests.features.resilience.scripted_app import NEVER, App

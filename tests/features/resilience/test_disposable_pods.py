@@ -5,8 +5,8 @@ from unittest.mock import Mock
 
 import pytest
 
-from simian_army.core import marks
-from simian_army.core.errors import Refused
+from simian_army.core.model import marks
+from simian_army.core.util.errors import Refused
 from simian_army.features.resilience.fault import ResilienceTests
 from simian_army.features.resilience.harness.messages import Step
 from simian_army.features.resilience.replica import Setup

@@ -4,8 +4,8 @@ from datetime import timedelta
 
 import pytest
 
-from simian_army.core.resilience.names import DEPENDENCY, SHUTDOWN
-from simian_army.core.values import replace
+from simian_army.core.model.resilience.names import DEPENDENCY, SHUTDOWN
+from simian_army.core.util.values import replace
 from simian_army.features.resilience.planning.options import TestOptions
 from simian_army.results.resilience.closing import apply_report
 from simian_army.results.resilience.result import report_result

@@ -5,10 +5,10 @@ from datetime import timedelta
 
 import pytest
 
-from simian_army.core.resilience.dependency_facts import Pool
-from simian_army.core.resilience.experiments import Conditions, Experiment
-from simian_army.core.resilience.names import DEPENDENCY, SHUTDOWN, STARTUP
-from simian_army.core.values import replace
+from simian_army.core.model.resilience.dependency_facts import Pool
+from simian_army.core.model.resilience.experiments import Conditions, Experiment
+from simian_army.core.model.resilience.names import DEPENDENCY, SHUTDOWN, STARTUP
+from simian_army.core.util.values import replace
 from simian_army.features.resilience.registry import all_failures
 from simian_army.results.resilience.untested import not_covered
 from tests.features.resilience.scripted_app import NEVER, App

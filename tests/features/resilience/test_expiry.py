@@ -6,7 +6,7 @@ from types import SimpleNamespace
 
 import pytest
 
-from simian_army.core import values
+from simian_army.core.util import values
 from simian_army.features.resilience.harness.messages import FAIL_OVER, FORWARD, REFUSE, Request
 from simian_army.features.resilience.observations.traffic import Route
 from simian_army.features.resilience.procedures.session import SessionUse

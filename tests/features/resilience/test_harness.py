@@ -14,7 +14,7 @@ from pathlib import Path
 
 import pytest
 
-from simian_army.core.conversion import decode
+from simian_army.core.util.conversion import decode
 from simian_army.features.resilience.harness.client import Client
 from simian_army.features.resilience.harness.kernel_tables import (
     ESTABLISHED,

@@ -8,7 +8,7 @@ from itertools import pairwise
 
 import pytest
 
-from simian_army.core.conversion import decode
+from simian_army.core.util.conversion import decode
 from simian_army.features.resilience.harness import clock, proxy
 from simian_army.features.resilience.harness.harness import Harness
 from simian_army.features.resilience.harness.messages import (

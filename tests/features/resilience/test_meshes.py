@@ -4,7 +4,7 @@ from unittest.mock import Mock
 
 import pytest
 
-from simian_army.core.errors import Forbidden, Refused
+from simian_army.core.util.errors import Forbidden, Refused
 from simian_army.features.resilience.harness.messages import Step
 from simian_army.features.resilience.planning.discovery import Peer
 from simian_army.features.resilience.replica import NotTested, Setup

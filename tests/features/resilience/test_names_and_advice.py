@@ -4,9 +4,9 @@ from datetime import timedelta
 
 import pytest
 
-from simian_army.core.resilience.nouns import CONTAINER, POD, PROCESS
-from simian_army.core.resilience.weakness_ids import WEAKNESS_IDS
-from simian_army.core.values import replace
+from simian_army.core.model.resilience.nouns import CONTAINER, POD, PROCESS
+from simian_army.core.model.resilience.weakness_ids import WEAKNESS_IDS
+from simian_army.core.util.values import replace
 from simian_army.features.resilience.planning.languages import infer_language
 from simian_army.features.resilience.planning.plan import Dependency
 from simian_army.features.resilience.planning.software import MYSQL, REDIS
@@ -93,4 +93,4 @@ def test_evidence_uses_the_nouns_of_the_replica(nouns, subject):
 
 @pytest.mark.registry
 def test_every_check_has_an_id_that_can_be_exempted():
-    assert tuple(all_checks()) == WEAKNESS_IDS, "list the ID in simian_army/core/resilience/weakness_ids.py"
+    assert tuple(all_checks()) == WEAKNESS_IDS, "list the ID in simian_army/core/model/resilience/weakness_ids.py"

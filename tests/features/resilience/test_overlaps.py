@@ -5,7 +5,7 @@ from math import inf
 
 import pytest
 
-from simian_army.core.values import replace
+from simian_army.core.util.values import replace
 from simian_army.features.resilience.running.overlaps import Overlaps
 from tests.features.resilience.scripted_app import App
 from tests.features.resilience.simulation import World

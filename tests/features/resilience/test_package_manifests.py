@@ -6,8 +6,8 @@ from datetime import timedelta
 
 import pytest
 
-from simian_army.core.resilience.settings import ResilienceSettings
-from simian_army.core.values import replace
+from simian_army.core.model.resilience.settings import ResilienceSettings
+from simian_army.core.util.values import replace
 from simian_army.features.resilience.planning.libraries import LIBRARIES, NODE_REDIS, WITHOUT_ADVICE
 from simian_army.features.resilience.planning.options import TestOptions
 from simian_army.features.resilience.planning.package_manifests import MAX_BYTES, find_libraries

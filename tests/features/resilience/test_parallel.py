@@ -7,8 +7,8 @@ from unittest.mock import patch
 
 import pytest
 
-from simian_army.core.resilience.model import ResilienceReport
-from simian_army.core.values import replace
+from simian_army.core.model.resilience.model import ResilienceReport
+from simian_army.core.util.values import replace
 from simian_army.features.resilience.harness import clock
 from simian_army.features.resilience.planning.options import TestOptions
 from simian_army.features.resilience.planning.plan import Dependency, Endpoint, candidate_paths

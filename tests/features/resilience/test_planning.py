@@ -6,8 +6,8 @@ import json
 
 import pytest
 
-from simian_army.core import marks
-from simian_army.core.errors import Forbidden, PlatformError, Refused
+from simian_army.core.model import marks
+from simian_army.core.util.errors import Forbidden, PlatformError, Refused
 from simian_army.features.resilience.harness.messages import Forward, decode_spec
 from simian_army.features.resilience.replicas.kubernetes.isolation import PLUGIN_POLICIES
 from simian_army.features.resilience.replicas.kubernetes.manifest import GATE, LOOPBACK

@@ -3,8 +3,8 @@
 import pytest
 from msgspec.json import encode
 
-from simian_army.core.resilience.names import DEPENDENCY, SHUTDOWN, STARTUP
-from simian_army.core.resilience.request_plots import MAX_BUCKETS, MAX_PLOTS, MAX_ROUTES, Plot, merge_plots
+from simian_army.core.model.resilience.names import DEPENDENCY, SHUTDOWN, STARTUP
+from simian_army.core.model.resilience.request_plots import MAX_BUCKETS, MAX_PLOTS, MAX_ROUTES, Plot, merge_plots
 from simian_army.features.resilience.harness.messages import WAITING, Request
 from simian_army.features.resilience.observations.timeline import Period
 from simian_army.features.resilience.observations.traffic import Route

@@ -4,7 +4,7 @@ from unittest.mock import Mock
 
 import pytest
 
-from simian_army.core.resilience.names import SIDECAR
+from simian_army.core.model.resilience.names import SIDECAR
 from simian_army.features.resilience.replica import POLL_RARELY, NotTested
 from simian_army.features.resilience.replicas.kubernetes.events import unverified_hook
 from simian_army.features.resilience.replicas.kubernetes.pod import EVENTS_EVERY, RunningPod

@@ -4,7 +4,7 @@ from unittest.mock import Mock
 
 import pytest
 
-from simian_army.core.errors import Unknown
+from simian_army.core.util.errors import Unknown
 from simian_army.features.resilience.harness.messages import Step
 from simian_army.features.resilience.replicas.kubernetes.pod import RunningPod
 

@@ -7,8 +7,8 @@ import json
 import pytest
 
 from simian_army.app.context import read_config
-from simian_army.core.errors import ConfigError, Forbidden, PlatformError, Refused
-from simian_army.core.values import replace
+from simian_army.core.util.errors import ConfigError, Forbidden, PlatformError, Refused
+from simian_army.core.util.values import replace
 from simian_army.features.resilience.fault import ResilienceTests
 from simian_army.features.resilience.replicas.kubernetes.admission import WEBHOOKS
 from simian_army.features.resilience.replicas.kubernetes.likeness import REQUIRED_SCC, SCC

@@ -7,9 +7,9 @@ from itertools import count
 
 import pytest
 
-from simian_army.core.model import Fault, Selector
-from simian_army.core.resilience.names import TEST_POD
-from simian_army.core.values import replace
+from simian_army.core.model.entities import Fault, Selector
+from simian_army.core.model.resilience.names import TEST_POD
+from simian_army.core.util.values import replace
 from simian_army.features.resilience.fault import ResilienceTests
 from simian_army.features.resilience.procedures.context import first_setup
 from simian_army.features.resilience.replicas.kubernetes import pod as running_pod

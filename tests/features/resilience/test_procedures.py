@@ -4,8 +4,8 @@ from datetime import timedelta
 
 import pytest
 
-from simian_army.core.resilience.names import DEPENDENCY, SHUTDOWN, STARTUP
-from simian_army.core.values import replace
+from simian_army.core.model.resilience.names import DEPENDENCY, SHUTDOWN, STARTUP
+from simian_army.core.util.values import replace
 from simian_army.features.resilience import fixes
 from simian_army.features.resilience.planning.plan import Dependency
 from simian_army.features.resilience.registry import all_checks

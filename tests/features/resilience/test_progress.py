@@ -5,10 +5,16 @@ from types import SimpleNamespace
 
 import pytest
 
-from simian_army.core.resilience.experiments import Experiment, ExperimentResult, Position, RunningExperiment, Wait
-from simian_army.core.resilience.model import ResilienceReport, ResilienceTest, Weakness, WriteCount
-from simian_army.core.resilience.nouns import CONTAINER
-from simian_army.core.values import replace
+from simian_army.core.model.resilience.experiments import (
+    Experiment,
+    ExperimentResult,
+    Position,
+    RunningExperiment,
+    Wait,
+)
+from simian_army.core.model.resilience.model import ResilienceReport, ResilienceTest, Weakness, WriteCount
+from simian_army.core.model.resilience.nouns import CONTAINER
+from simian_army.core.util.values import replace
 from simian_army.features.resilience.cli.printer import ProgressPrinter
 from simian_army.features.resilience.cli.progress import ProgressLine
 from simian_army.features.resilience.planning.options import TestOptions

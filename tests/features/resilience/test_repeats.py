@@ -4,10 +4,10 @@ from datetime import UTC, datetime, timedelta
 
 import pytest
 
-from simian_army.core.resilience.discovery import Source
-from simian_army.core.resilience.experiments import Experiment
-from simian_army.core.resilience.model import ResilienceReport, ResilienceTest, Weakness
-from simian_army.core.values import replace
+from simian_army.core.model.resilience.discovery import Source
+from simian_army.core.model.resilience.experiments import Experiment
+from simian_army.core.model.resilience.model import ResilienceReport, ResilienceTest, Weakness
+from simian_army.core.util.values import replace
 from simian_army.features.resilience.actions.repeats import local_repeater
 from simian_army.features.resilience.planning.options import TestOptions
 from simian_army.features.resilience.planning.plan import Dependency, Endpoint, Plan

@@ -5,11 +5,11 @@ import shlex
 
 import pytest
 
-from simian_army.core.errors import UsageError
-from simian_army.core.resilience.experiments import Experiment
-from simian_army.core.resilience.model import ResilienceTest
-from simian_army.core.resilience.routes import MAX_BODY_BYTES, names_of
-from simian_army.core.resilience.settings import ResilienceSettings
+from simian_army.core.model.resilience.experiments import Experiment
+from simian_army.core.model.resilience.model import ResilienceTest
+from simian_army.core.model.resilience.routes import MAX_BODY_BYTES, names_of
+from simian_army.core.model.resilience.settings import ResilienceSettings
+from simian_army.core.util.errors import UsageError
 from simian_army.features.resilience.actions.resolution import resolve
 from simian_army.features.resilience.actions.retests import plan_retests
 from simian_army.features.resilience.actions.spellings import normalise

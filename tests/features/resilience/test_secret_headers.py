@@ -4,8 +4,8 @@ import json
 
 import pytest
 
-from simian_army.core.errors import Refused
-from simian_army.core.resilience.names import SECRET_HEADERS, SIDECAR, STARTUP
+from simian_army.core.model.resilience.names import SECRET_HEADERS, SIDECAR, STARTUP
+from simian_army.core.util.errors import Refused
 from simian_army.features.resilience.harness.main import add_secret_headers
 from simian_army.features.resilience.harness.messages import HEADER_FOLDER, decode_spec
 from tests.features.resilience.objects import web

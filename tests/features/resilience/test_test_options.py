@@ -5,10 +5,10 @@ import shlex
 import pytest
 from msgspec import structs
 
-from simian_army.core.resilience.experiments import Conditions, Experiment
-from simian_army.core.resilience.model import ResilienceTest
-from simian_army.core.resilience.settings import ResilienceSettings
-from simian_army.core.values import replace
+from simian_army.core.model.resilience.experiments import Conditions, Experiment
+from simian_army.core.model.resilience.model import ResilienceTest
+from simian_army.core.model.resilience.settings import ResilienceSettings
+from simian_army.core.util.values import replace
 from simian_army.features.resilience.actions.resolution import resolve
 from simian_army.features.resilience.actions.retests import plan_retests
 from simian_army.features.resilience.cli.options import GROUPS

@@ -2,7 +2,7 @@
 
 import pytest
 
-from simian_army.core.values import replace
+from simian_army.core.util.values import replace
 from simian_army.features.resilience.harness.messages import (
     ACCEPTED,
     CLOSED,

@@ -12,9 +12,9 @@ from uuid import UUID
 
 import pytest
 
-from simian_army.core.conversion import decode
-from simian_army.core.resilience.routes import HttpRequest
-from simian_army.core.resilience.settings import ResilienceSettings
+from simian_army.core.model.resilience.routes import HttpRequest
+from simian_army.core.model.resilience.settings import ResilienceSettings
+from simian_army.core.util.conversion import decode
 from simian_army.features.resilience.harness.client import Client
 from simian_army.features.resilience.harness.messages import CLOSED, Step, Tick, encode
 from simian_army.features.resilience.harness.proxy import Proxy

@@ -4,9 +4,9 @@ import json
 
 import pytest
 
-from simian_army.core.errors import Refused
-from simian_army.core.resilience.masking import PAYLOADS, masked_errors
-from simian_army.core.resilience.routes import REQUESTS
+from simian_army.core.model.resilience.masking import PAYLOADS, masked_errors
+from simian_army.core.model.resilience.routes import REQUESTS
+from simian_army.core.util.errors import Refused
 from simian_army.features.resilience.actions.resolution import resolve
 from simian_army.features.resilience.planning.options import TestOptions
 from simian_army.features.resilience.planning.parameters import encode_options

@@ -2,8 +2,8 @@
 
 import pytest
 
-from simian_army.core.errors import Gone
-from simian_army.core.resilience.model import WriteCount
+from simian_army.core.model.resilience.model import WriteCount
+from simian_army.core.util.errors import Gone
 from simian_army.features.resilience.procedures.writes import WriteBudget
 from simian_army.features.resilience.replica import WritesEnded
 from simian_army.results.resilience.result import report_result

@@ -4,7 +4,7 @@ from __future__ import annotations
 
 import pytest
 
-from simian_army.core.errors import Forbidden, Yielded
+from simian_army.core.util.errors import Forbidden, Yielded
 from simian_army.features.resilience.harness.messages import Step
 from simian_army.features.resilience.replica import NotTested, Setup
 from simian_army.features.resilience.replicas.kubernetes.pods import Pods

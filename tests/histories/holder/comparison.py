@@ -9,7 +9,7 @@ from collections.abc import Iterator
 from dataclasses import replace
 from math import inf
 
-from simian_army.core.severity import is_bad_outcome
+from simian_army.core.events.severity import is_bad_outcome
 from simian_army.counters.waiting import AFTER_FAILURE
 from tests.histories.holder.criteria import find_violations
 from tests.histories.holder.driver import simulate

@@ -7,8 +7,8 @@ from collections import Counter, deque
 from collections.abc import Iterator
 from math import inf
 
-from simian_army.core.events import Phase
-from simian_army.core.payloads.results import OutcomeData
+from simian_army.core.events.event import Phase
+from simian_army.core.events.payloads.results import OutcomeData
 from simian_army.results.outcomes import REVISED, outcome_kind
 from tests.histories.holder.driver import HORIZON, Simulation
 from tests.histories.holder.truth import UNRELATED_AFTER

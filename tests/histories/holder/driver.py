@@ -7,14 +7,14 @@ from functools import partial
 from math import inf
 from types import SimpleNamespace
 
-from simian_army.core.backends import HaltState
-from simian_army.core.events import AuditEvent, HeldFault, Phase, Run
-from simian_army.core.fault_events import intent_data
+from simian_army.core.events.backends import HaltState
+from simian_army.core.events.event import AuditEvent, HeldFault, Phase, Run
+from simian_army.core.events.fault_events import intent_data
+from simian_army.core.events.payloads.faults import EndData, IntentData
 from simian_army.core.fault_options import FaultKinds
-from simian_army.core.model import Evidence, Fault, Halt, Mark
-from simian_army.core.payloads.faults import EndData, IntentData
-from simian_army.core.reasons import NO_REASON
-from simian_army.core.values import replace
+from simian_army.core.model.entities import Evidence, Fault, Halt, Mark
+from simian_army.core.model.reasons import NO_REASON
+from simian_army.core.util.values import replace
 from simian_army.engine.evidence.real_work import RealWorkWatch
 from simian_army.engine.hold import POOLS, FaultHolder
 from simian_army.engine.in_flight import InFlight

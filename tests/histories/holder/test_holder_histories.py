@@ -6,7 +6,7 @@ from unittest.mock import Mock
 
 import pytest
 
-from simian_army.core.events import Phase
+from simian_army.core.events.event import Phase
 from simian_army.engine.evidence.cloud_workloads import CloudWorkloads
 from simian_army.engine.evidence.pod_watch import PodWatch
 from simian_army.engine.evidence.real_work import RealWorkWatch

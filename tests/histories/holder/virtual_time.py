@@ -11,7 +11,7 @@ from concurrent.futures import Future
 from datetime import timedelta
 from functools import partial
 
-from simian_army.core.threads import Executor
+from simian_army.core.util.threads import Executor
 from simian_army.testing.fakes import NOW
 
 

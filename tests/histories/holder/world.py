@@ -8,14 +8,14 @@ from datetime import timedelta
 from functools import partial
 from math import inf
 
-from simian_army.core.cloud_problems import CloudProblems, StoppedTask
-from simian_army.core.errors import AlreadyThere, PlatformError, Refused
-from simian_army.core.events import ENDS, Phase
-from simian_army.core.kubernetes.pod_problems import Termination
-from simian_army.core.kubernetes.pods import Callers, ContainerState, PodState
-from simian_army.core.model import Evidence, Health, Target
-from simian_army.core.real_work import UserRequests
-from simian_army.core.values import replace
+from simian_army.core.events.event import ENDS, Phase
+from simian_army.core.evidence.cloud_problems import CloudProblems, StoppedTask
+from simian_army.core.evidence.real_work import UserRequests
+from simian_army.core.model.entities import Evidence, Health, Target
+from simian_army.core.model.kubernetes.pod_problems import Termination
+from simian_army.core.model.kubernetes.pods import Callers, ContainerState, PodState
+from simian_army.core.util.errors import AlreadyThere, PlatformError, Refused
+from simian_army.core.util.values import replace
 from simian_army.counters.waiting import PROXY_TIMEOUT, ScrapePending
 from simian_army.engine.evidence.real_work import Plan, Reading
 from simian_army.results.measurements import Answer, Sample

@@ -9,7 +9,7 @@ from functools import cached_property
 from itertools import chain
 from math import inf
 
-from simian_army.core.retests import EarlierFailure
+from simian_army.core.evidence.retests import EarlierFailure
 from tests.histories.criteria import Criterion, Score
 from tests.histories.pods.api_server import StoredPod
 from tests.histories.pods.driver import TICK, Agent, Outcome

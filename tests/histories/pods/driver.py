@@ -11,17 +11,17 @@ from datetime import UTC, datetime, timedelta
 from math import inf
 from types import SimpleNamespace
 
-from simian_army.core.errors import Forbidden, PlatformError
-from simian_army.core.events import HeldFault, Run
-from simian_army.core.fault_evidence import FaultEvidence, WorkloadEvidence
+from simian_army.core.events.event import HeldFault, Run
+from simian_army.core.evidence.fault_evidence import FaultEvidence, WorkloadEvidence
+from simian_army.core.evidence.retests import EarlierFailure, RetestEvidence
 from simian_army.core.fault_options import NOBODY, FaultKinds
-from simian_army.core.kubernetes.pod_problems import WarningEvent
-from simian_army.core.kubernetes.pods import Callers, PodChange, exits_of
-from simian_army.core.model import Fault, Health, Target
-from simian_army.core.reasons import Code, Reason
-from simian_army.core.retests import EarlierFailure, RetestEvidence
-from simian_army.core.threads import Executor
-from simian_army.core.values import replace
+from simian_army.core.model.entities import Fault, Health, Target
+from simian_army.core.model.kubernetes.pod_problems import WarningEvent
+from simian_army.core.model.kubernetes.pods import Callers, PodChange, exits_of
+from simian_army.core.model.reasons import Code, Reason
+from simian_army.core.util.errors import Forbidden, PlatformError
+from simian_army.core.util.threads import Executor
+from simian_army.core.util.values import replace
 from simian_army.engine.evidence.pod_rules import with_recovery
 from simian_army.engine.evidence.pod_watch import PodWatch
 from simian_army.faults.kubernetes.container_kill import ContainerKill

@@ -4,7 +4,7 @@ import sys
 
 import pytest
 
-from simian_army.core.kubernetes.pods import Excuse
+from simian_army.core.model.kubernetes.pods import Excuse
 from simian_army.engine.evidence import pod_exits, pod_history, pod_rules
 from simian_army.results import retests
 from tests.histories.criteria import format_table

@@ -8,8 +8,8 @@ from types import SimpleNamespace
 
 import pytest
 
-from simian_army.core.kubernetes.pods import Excuse
-from simian_army.core.model import Target
+from simian_army.core.model.entities import Target
+from simian_army.core.model.kubernetes.pods import Excuse
 from simian_army.engine.evidence.pod_exits import Injection
 from simian_army.engine.evidence.pod_history import WorkloadHistory
 from simian_army.engine.evidence.pod_rules import Circumstances, judge_pods

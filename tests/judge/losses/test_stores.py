@@ -9,9 +9,9 @@ from pathlib import Path
 
 import pytest
 
-from simian_army.core.errors import LedgerError, UsageError
-from simian_army.core.events import EventFactory, Phase
-from simian_army.core.files import lock_file
+from simian_army.core.events.event import EventFactory, Phase
+from simian_army.core.util.errors import LedgerError, UsageError
+from simian_army.core.util.files import lock_file
 from simian_army.judge.losses.history import Change, Entry, History, HistoryStore, chain_to
 from simian_army.judge.losses.history_file import HistoryFile
 from simian_army.judge.losses.ledger_history import LedgerHistory

@@ -7,8 +7,8 @@ from random import Random
 
 import pytest
 
-from simian_army.core.errors import UsageError
-from simian_army.core.values import replace
+from simian_army.core.util.errors import UsageError
+from simian_army.core.util.values import replace
 from simian_army.judge.losses.history import History
 from simian_army.judge.losses.names import Naming
 from simian_army.judge.losses.totals import Loss, Losses, Totals, add_up

@@ -4,7 +4,7 @@ from __future__ import annotations
 
 from math import inf
 
-from simian_army.core.pass_criteria import PassCriteria
+from simian_army.core.evidence.pass_criteria import PassCriteria
 from simian_army.measuring.owner_limits import OwnerLimits
 from simian_army.measuring.partial_outage import find_gap
 from simian_army.measuring.route_rules import RouteCode, RouteLimits, RouteVerdict, judge_route

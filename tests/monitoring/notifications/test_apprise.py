@@ -11,11 +11,11 @@ from typing import Any
 import pytest
 import requests
 
-from simian_army.core.causes import CauseCode, FailureCause
-from simian_army.core.errors import PlatformError
-from simian_army.core.events import EventFactory, Phase, Run
-from simian_army.core.payloads.results import OutcomeData
-from simian_army.core.protocols import Notice
+from simian_army.core.events.event import EventFactory, Phase, Run
+from simian_army.core.events.payloads.results import OutcomeData
+from simian_army.core.evidence.causes import CauseCode, FailureCause
+from simian_army.core.plugins.protocols import Notice
+from simian_army.core.util.errors import PlatformError
 from simian_army.monitoring.notifications.apprise import PAGERS, AppriseNotifier
 from simian_army.monitoring.notifications.message import outcome_notice
 from simian_army.results.outcomes import outcome_data

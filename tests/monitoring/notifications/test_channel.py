@@ -10,9 +10,9 @@ from dataclasses import dataclass, field
 import pytest
 import structlog
 
-from simian_army.core.clock import SystemClock
-from simian_army.core.log import secret_masker
-from simian_army.core.protocols import Notice
+from simian_army.core.plugins.protocols import Notice
+from simian_army.core.util.clock import SystemClock
+from simian_army.core.util.log import secret_masker
 from simian_army.monitoring.notifications.channel import MAX_WAITING, Channel
 from tools.cluster.waiting import BUSY, until
 

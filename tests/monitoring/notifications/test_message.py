@@ -13,11 +13,11 @@ import pytest
 from hypothesis import given
 from hypothesis import strategies as st
 
-from simian_army.core.causes import CauseCode, FailureCause
-from simian_army.core.events import AuditEvent, Phase
-from simian_army.core.log import secret_masker
-from simian_army.core.payloads.results import OutcomeData
-from simian_army.core.protocols import Notice
+from simian_army.core.events.event import AuditEvent, Phase
+from simian_army.core.events.payloads.results import OutcomeData
+from simian_army.core.evidence.causes import CauseCode, FailureCause
+from simian_army.core.plugins.protocols import Notice
+from simian_army.core.util.log import secret_masker
 from simian_army.monitoring.notifications.channel import Notifications, Subscription
 from simian_army.monitoring.notifications.message import MARKUP, MAX_TITLE, MAX_VALUE, notice_of, outcome_notice, plain
 from simian_army.results.outcomes import outcome_data

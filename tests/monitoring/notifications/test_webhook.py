@@ -7,8 +7,8 @@ from pathlib import Path
 
 import pytest
 
-from simian_army.core.errors import PlatformError
-from simian_army.core.events import EventFactory
+from simian_army.core.events.event import EventFactory
+from simian_army.core.util.errors import PlatformError
 from simian_army.monitoring.notifications.message import trial_notice
 from simian_army.monitoring.notifications.webhook import WebhookNotifier
 from simian_army.testing import FakeClock

@@ -7,7 +7,7 @@ from random import Random
 from typing import Any
 
 from simian_army import Finding, Selector
-from simian_army.core.clock import SystemClock
+from simian_army.core.util.clock import SystemClock
 from simian_army.monkeys.conformity import ConformityMonkey
 from simian_army.testing import FakeClock
 from tests.platforms.aws.world import World, connected

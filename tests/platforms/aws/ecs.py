@@ -7,7 +7,7 @@ from contextlib import AbstractContextManager
 from dataclasses import dataclass
 from typing import Any
 
-from simian_army.core.model import NOTHING
+from simian_army.core.model.entities import NOTHING
 from simian_army.embedded.aws_additions.base import AwsError, AwsRequest, HttpAnswer, write_answer, write_error
 from simian_army.embedded.aws_additions.ecs import Ecs
 from simian_army.testing.aws_samples.tasks import TaskSamples

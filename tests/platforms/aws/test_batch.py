@@ -4,7 +4,7 @@ from __future__ import annotations
 
 import pytest
 
-from simian_army.core.model import Fault, Target
+from simian_army.core.model.entities import Fault, Target
 from simian_army.faults.aws.instance_stop import InstanceStop
 from simian_army.platforms.aws import marks as aws_marks
 from tests.platforms.aws.stub import action_of, ec2, ec2_error, form_of, instance, reservations, serving

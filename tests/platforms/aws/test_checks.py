@@ -4,7 +4,7 @@ from __future__ import annotations
 
 import pytest
 
-from simian_army.core.model import Selector
+from simian_army.core.model.entities import Selector
 from simian_army.faults.aws.asg_suspend import AsgSuspend
 from simian_army.faults.aws.instance_stop import InstanceStop
 from simian_army.faults.aws.instance_terminate import InstanceTerminate

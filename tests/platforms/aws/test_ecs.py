@@ -9,9 +9,9 @@ from typing import Any
 
 import pytest
 
-from simian_army.core.clock import SystemClock
-from simian_army.core.errors import Forbidden, PlatformError
-from simian_army.core.model import Health, Selector
+from simian_army.core.model.entities import Health, Selector
+from simian_army.core.util.clock import SystemClock
+from simian_army.core.util.errors import Forbidden, PlatformError
 from simian_army.embedded.aws_additions.base import write_answer
 from simian_army.faults.aws.task_stop import TaskStop
 from simian_army.platforms.aws.platform import Aws

@@ -7,8 +7,8 @@ from pathlib import Path
 
 import pytest
 
-from simian_army.core.errors import Refused
-from simian_army.core.model import ASKED, Fault
+from simian_army.core.model.entities import ASKED, Fault
+from simian_army.core.util.errors import Refused
 from simian_army.faults.aws.instance_stop import InstanceStop
 from simian_army.faults.aws.instance_terminate import InstanceTerminate
 from simian_army.platforms.aws.ecs_hosts import HOST_READS

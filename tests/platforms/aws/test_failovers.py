@@ -9,8 +9,8 @@ from typing import Any
 
 import pytest
 
-from simian_army.core.errors import Forbidden, Refused
-from simian_army.core.model import Evidence, Fault, Selector
+from simian_army.core.model.entities import Evidence, Fault, Selector
+from simian_army.core.util.errors import Forbidden, Refused
 from simian_army.embedded.aws import CloudServer
 from simian_army.embedded.aws_additions.rds import Rds
 from simian_army.faults.aws.db_failover.fault import DbFailover

@@ -7,8 +7,8 @@ from datetime import UTC
 
 import pytest
 
-from simian_army.core.errors import Gone, PlatformError
-from simian_army.core.model import Fault, Level, Selector, Target
+from simian_army.core.model.entities import Fault, Level, Selector, Target
+from simian_army.core.util.errors import Gone, PlatformError
 from tests.platforms.aws.stub import action_of, answer, ec2_error, instance, query_error, reservations, serving
 from tests.platforms.aws.world import HOME, INSTANCE, NORTH, SOUTH, World, connected, mark_of, named, only
 from tests.stub_server import Reply, Request

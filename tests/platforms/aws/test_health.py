@@ -4,7 +4,7 @@ from __future__ import annotations
 
 import pytest
 
-from simian_army.core.model import Floor, Selector, Target
+from simian_army.core.model.entities import Floor, Selector, Target
 from simian_army.platforms.aws import health
 from simian_army.platforms.aws.facts import weights
 from simian_army.platforms.aws.groups import Group

@@ -7,8 +7,8 @@ from pathlib import Path
 
 import pytest
 
-from simian_army.core.errors import ConfigError, Forbidden, PlatformError
-from simian_army.core.model import Fault, Identity, Target
+from simian_army.core.model.entities import Fault, Identity, Target
+from simian_army.core.util.errors import ConfigError, Forbidden, PlatformError
 from simian_army.testing import FakeClock
 from tests.platforms.aws.stub import (
     action_of,

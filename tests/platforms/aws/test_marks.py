@@ -8,9 +8,9 @@ from dataclasses import replace
 
 import pytest
 
-from simian_army.core import marks
-from simian_army.core.errors import Refused, Unknown
-from simian_army.core.model import Fault, Mark, Selector, Target
+from simian_army.core.model import marks
+from simian_army.core.model.entities import Fault, Mark, Selector, Target
+from simian_army.core.util.errors import Refused, Unknown
 from simian_army.platforms.aws import marks as aws_marks
 from simian_army.platforms.aws.platform import Aws
 from tests.platforms.aws.stub import action_of, ec2, ec2_error, form_of, instance, reservations, serving

@@ -10,7 +10,7 @@ import pytest
 from botocore import xform_name
 from botocore.session import Session
 
-from simian_army.core.plugins import installed
+from simian_army.core.plugins.discovery import installed
 from simian_army.platforms.aws.policy import ACTS_ON, MAX_SIZE, size_of
 from simian_army.platforms.aws.request import operation_of
 from tests.platforms.aws.world import AWAY, HOME, NORTH, World

@@ -9,8 +9,8 @@ from datetime import timedelta, timezone
 
 import pytest
 
-from simian_army.core.errors import Refused
-from simian_army.core.model import Fault, Target
+from simian_army.core.model.entities import Fault, Target
+from simian_army.core.util.errors import Refused
 from simian_army.faults.aws.instance_stop import InstanceStop
 from simian_army.platforms.aws.auto_start import name_of
 from tests.platforms.aws.stub import serving

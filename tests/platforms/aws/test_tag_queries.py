@@ -8,7 +8,7 @@ import pytest
 from hypothesis import given
 from hypothesis import strategies as st
 
-from simian_army.core.errors import PlatformError
+from simian_army.core.util.errors import PlatformError
 from simian_army.platforms.aws.tag_queries import TagRequirement, filters, holds, parse
 
 TAGS = {"app": "shop", "tier": "a", "Name": "my server", "Cost Center": "a=b, (c)", "empty": ""}

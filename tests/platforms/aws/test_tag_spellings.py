@@ -4,8 +4,8 @@ from __future__ import annotations
 
 import pytest
 
-from simian_army.core.model import Selector, Target
-from simian_army.core.tag_spellings import usual_tags, with_usual_tags
+from simian_army.core.model.entities import Selector, Target
+from simian_army.core.model.tag_spellings import usual_tags, with_usual_tags
 from simian_army.safety.opt_in import consent
 from tests.platforms.aws.world import World, named
 

@@ -7,8 +7,8 @@ from typing import Any
 
 import pytest
 
-from simian_army.core.errors import Forbidden, Refused, SimianError, Throttled, Unknown
-from simian_army.core.model import Fault, Selector
+from simian_army.core.model.entities import Fault, Selector
+from simian_army.core.util.errors import Forbidden, Refused, SimianError, Throttled, Unknown
 from simian_army.faults.aws.task_stop import TaskStop
 from simian_army.platforms.aws.platform import Aws
 from tests.platforms.aws.ecs import Containers, deployment, task_set

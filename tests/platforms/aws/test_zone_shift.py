@@ -11,9 +11,9 @@ from typing import Any
 import pytest
 from botocore.exceptions import ClientError
 
-from simian_army.core.errors import Forbidden, PlatformError, Refused, Throttled, Unknown
-from simian_army.core.model import Fault, Mark, Selector
-from simian_army.core.values import replace as replace_value
+from simian_army.core.model.entities import Fault, Mark, Selector
+from simian_army.core.util.errors import Forbidden, PlatformError, Refused, Throttled, Unknown
+from simian_army.core.util.values import replace as replace_value
 from simian_army.embedded.aws import CloudServer
 from simian_army.embedded.aws_additions.auto_scaling import AutoScaling
 from simian_army.embedded.aws_additions.base import AwsError, AwsRequest, HttpAnswer, write_answer, write_error

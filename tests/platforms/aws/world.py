@@ -10,7 +10,7 @@ from typing import Any
 
 import pytest
 
-from simian_army.core.model import Fault, Mark, Selector, Target
+from simian_army.core.model.entities import Fault, Mark, Selector, Target
 from simian_army.platforms.aws.platform import Aws
 from simian_army.platforms.aws.settings import AwsSettings
 from simian_army.testing import FakeClock

@@ -9,12 +9,12 @@ from typing import Any
 
 import pytest
 
-from simian_army.core.approvals import APPROVE, Approval, ApprovalObject
-from simian_army.core.clock import SystemClock
-from simian_army.core.errors import Conflict, Forbidden, PlatformError
-from simian_army.core.model import Halt
-from simian_army.core.targets import HALT
-from simian_army.core.text import MAX_LENGTH
+from simian_army.core.events.approvals import APPROVE, Approval, ApprovalObject
+from simian_army.core.model.entities import Halt
+from simian_army.core.model.targets import HALT
+from simian_army.core.util.clock import SystemClock
+from simian_army.core.util.errors import Conflict, Forbidden, PlatformError
+from simian_army.core.util.text import MAX_LENGTH
 from simian_army.platforms.kubernetes.annotations import ApprovalAnnotations
 from simian_army.platforms.kubernetes.halts import HaltAnnotations
 from simian_army.platforms.kubernetes.request import FEW

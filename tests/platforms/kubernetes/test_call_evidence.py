@@ -2,7 +2,7 @@
 
 import pytest
 
-from simian_army.core.callers import strongest
+from simian_army.core.model.callers import strongest
 from simian_army.platforms.kubernetes.call_evidence import find_calls
 from simian_army.platforms.kubernetes.call_index import ingress_hosts
 from simian_army.platforms.kubernetes.pod_settings import pod_settings

@@ -6,7 +6,7 @@ from collections.abc import Callable
 
 import pytest
 
-from simian_army.core.model import NOTE, Selector
+from simian_army.core.model.entities import NOTE, Selector
 from simian_army.faults.kubernetes.container_kill import ContainerKill
 from simian_army.faults.kubernetes.latency.service_latency import ServiceLatency
 from simian_army.faults.kubernetes.node_cordon import NodeCordon

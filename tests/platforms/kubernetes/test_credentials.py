@@ -16,8 +16,8 @@ import pytest
 from kubernetes.client import Configuration
 from kubernetes.config import load_kube_config
 
-from simian_army.core.errors import Forbidden, PlatformError
-from simian_army.core.model import Target
+from simian_army.core.model.entities import Target
+from simian_army.core.util.errors import Forbidden, PlatformError
 from simian_army.platforms.kubernetes.auth import _read_access, context_access, official_access, service_account_access
 from simian_army.platforms.kubernetes.connections import Access, Pem, Tls, open_session
 from simian_army.platforms.kubernetes.kubeconfig import Context, read_kubeconfig

@@ -7,9 +7,9 @@ from __future__ import annotations
 
 import pytest
 
-from simian_army.core.errors import PlatformError
-from simian_army.core.model import Floor, Selector, Target
-from simian_army.core.values import replace
+from simian_army.core.model.entities import Floor, Selector, Target
+from simian_army.core.util.errors import PlatformError
+from simian_army.core.util.values import replace
 from simian_army.platforms.kubernetes import survey
 from simian_army.platforms.kubernetes.disruption_budgets import Limit, LimitedWorkload, floors
 from simian_army.platforms.kubernetes.kinds import HPA, PDB

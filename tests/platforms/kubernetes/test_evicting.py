@@ -5,9 +5,9 @@ from __future__ import annotations
 from contextlib import closing
 from datetime import timedelta
 
-from simian_army.core.clock import SystemClock
-from simian_army.core.errors import Refused, SimianError
-from simian_army.core.model import Target
+from simian_army.core.model.entities import Target
+from simian_army.core.util.clock import SystemClock
+from simian_army.core.util.errors import Refused, SimianError
 from simian_army.platforms.kubernetes.platform import Kubernetes
 from simian_army.platforms.kubernetes.settings import ClusterSettings
 from tests.platforms.kubernetes.stub import status

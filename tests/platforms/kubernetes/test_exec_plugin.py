@@ -11,7 +11,7 @@ from typing import Any
 
 import pytest
 
-from simian_army.core.errors import PlatformError
+from simian_army.core.util.errors import PlatformError
 from simian_army.platforms.kubernetes.auth import context_access
 from simian_army.platforms.kubernetes.exec_plugin import Credentials, PluginToken, run_plugin
 from simian_army.platforms.kubernetes.kubeconfig import ClusterEntry, Context, ExecPlugin, User, Variable

@@ -9,10 +9,10 @@ from urllib.parse import parse_qsl, urlsplit
 
 import pytest
 
-from simian_army.core.clock import SystemClock
-from simian_army.core.errors import Forbidden, Gone, PlatformError, Refused, Unknown
-from simian_army.core.model import Target
-from simian_army.core.ports.kubernetes import CommandResult
+from simian_army.core.model.entities import Target
+from simian_army.core.plugins.ports.kubernetes import CommandResult
+from simian_army.core.util.clock import SystemClock
+from simian_army.core.util.errors import Forbidden, Gone, PlatformError, Refused, Unknown
 from tests.platforms.kubernetes.exec_stub import ERROR, STDERR, STDOUT, SUCCESS, websocket
 from tests.platforms.kubernetes.grounds import Ground
 from tests.platforms.kubernetes.stub import connected, status

@@ -6,9 +6,9 @@ from typing import Any
 
 import structlog
 
-from simian_army.core.kubernetes.workload_facts import OBJECT
-from simian_army.core.model import Selector, Target
-from simian_army.core.targets import places_of
+from simian_army.core.model.entities import Selector, Target
+from simian_army.core.model.kubernetes.workload_facts import OBJECT
+from simian_army.core.model.targets import places_of
 from simian_army.platforms.kubernetes.facts import uses
 from simian_army.platforms.kubernetes.finder import matches_place, split_by_node
 from simian_army.platforms.kubernetes.metadata import parse_metadata

@@ -7,8 +7,8 @@ from collections.abc import Iterable
 import pytest
 import structlog
 
-from simian_army.core.errors import Forbidden, PlatformError
-from simian_army.core.model import Level, Selector
+from simian_army.core.model.entities import Level, Selector
+from simian_army.core.util.errors import Forbidden, PlatformError
 from tests.platforms.kubernetes.stub import FakeApi, Obj, connected, meta, namespace, obj, pod, shop
 from tests.stub_server import serving
 

@@ -8,10 +8,10 @@ from typing import Any
 import pytest
 import structlog
 
-from simian_army.core import marks
-from simian_army.core.errors import PlatformError
-from simian_army.core.model import Selector
-from simian_army.core.targets import annotation_key
+from simian_army.core.model import marks
+from simian_army.core.model.entities import Selector
+from simian_army.core.model.targets import annotation_key
+from simian_army.core.util.errors import PlatformError
 from simian_army.platforms.kubernetes.kinds import POD
 from simian_army.platforms.kubernetes.metadata import parse_page
 from simian_army.platforms.kubernetes.request import Call

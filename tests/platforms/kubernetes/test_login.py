@@ -14,11 +14,11 @@ from pathlib import Path
 
 import pytest
 
-from simian_army.core.errors import ConfigError, Forbidden, PlatformError
-from simian_army.core.http_client import HttpClient
-from simian_army.core.model import Target
-from simian_army.core.threads import TimeLimited
-from simian_army.core.values import replace
+from simian_army.core.model.entities import Target
+from simian_army.core.util.errors import ConfigError, Forbidden, PlatformError
+from simian_army.core.util.http_client import HttpClient
+from simian_army.core.util.threads import TimeLimited
+from simian_army.core.util.values import replace
 from simian_army.platforms.kubernetes.auth import limit_time, login
 from simian_army.platforms.kubernetes.client import KubernetesClient
 from simian_army.platforms.kubernetes.connections import Session

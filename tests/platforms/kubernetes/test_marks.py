@@ -7,9 +7,9 @@ from datetime import UTC, datetime
 
 import pytest
 
-from simian_army.core import marks
-from simian_army.core.errors import PlatformError
-from simian_army.core.model import Fault, Mark, Target
+from simian_army.core.model import marks
+from simian_army.core.model.entities import Fault, Mark, Target
+from simian_army.core.util.errors import PlatformError
 from tests.marks import signed as signed_mark
 from tests.platforms.kubernetes.stub import FakeApi, Obj, connected, meta, namespace, obj, pod
 from tests.stub_server import serving

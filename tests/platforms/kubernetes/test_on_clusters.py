@@ -8,8 +8,8 @@ from typing import Any
 
 import pytest
 
-from simian_army.core.errors import Conflict, Forbidden, Gone, Refused
-from simian_army.core.model import Fault, Health, Selector, Target
+from simian_army.core.model.entities import Fault, Health, Selector, Target
+from simian_army.core.util.errors import Conflict, Forbidden, Gone, Refused
 from simian_army.faults.kubernetes.node_cordon import NodeCordon
 from simian_army.faults.kubernetes.pod_delete import PodDelete
 from simian_army.faults.kubernetes.pod_evict import PodEvict

@@ -6,7 +6,7 @@ from typing import Any, ClassVar
 
 import pytest
 
-from simian_army.core.plugins import installed
+from simian_army.core.plugins.discovery import installed
 from simian_army.faults.kubernetes.container_kill import ContainerKill
 from simian_army.faults.kubernetes.hogs import CpuHog
 from simian_army.faults.kubernetes.node_cordon import NodeCordon

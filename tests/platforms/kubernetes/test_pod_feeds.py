@@ -4,7 +4,7 @@ from types import SimpleNamespace
 
 import pytest
 
-from simian_army.core.model import Target
+from simian_army.core.model.entities import Target
 from simian_army.platforms.kubernetes import pod_feeds
 from simian_army.platforms.kubernetes.kinds import POD
 from simian_army.platforms.kubernetes.request import Call

@@ -4,8 +4,8 @@ from __future__ import annotations
 
 from collections.abc import Sequence
 
-from simian_army.core.model import Finding, Selector
-from simian_army.core.values import replace
+from simian_army.core.model.entities import Finding, Selector
+from simian_army.core.util.values import replace
 from simian_army.platforms.kubernetes.kinds import POLICY_REPORTS
 from simian_army.platforms.kubernetes.policy_reports import MAX_RESULTS, MAX_TEXT
 from tests.platforms.kubernetes.grounds import Ground, wait_until

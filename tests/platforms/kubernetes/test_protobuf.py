@@ -12,8 +12,8 @@ import pytest
 from hypothesis import given
 from hypothesis import strategies as st
 
-from simian_army.core.errors import PlatformError
-from simian_army.core.targets import OPT_OUT, annotation_key
+from simian_army.core.model.targets import OPT_OUT, annotation_key
+from simian_army.core.util.errors import PlatformError
 from simian_army.platforms.kubernetes.kinds import POD
 from simian_army.platforms.kubernetes.metadata import MetadataParser, Page, parse_page
 from simian_army.platforms.kubernetes.protobuf import MetadataDecoder, parse_protobuf_page

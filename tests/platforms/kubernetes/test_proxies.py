@@ -12,9 +12,9 @@ from urllib.parse import urlsplit
 
 import pytest
 
-from simian_army.core.clock import SystemClock
-from simian_army.core.errors import ConfigError, PlatformError, Unknown
-from simian_army.core.model import Target
+from simian_army.core.model.entities import Target
+from simian_army.core.util.clock import SystemClock
+from simian_army.core.util.errors import ConfigError, PlatformError, Unknown
 from simian_army.platforms.kubernetes.exec import run
 from simian_army.platforms.kubernetes.platform import Kubernetes
 from simian_army.platforms.kubernetes.settings import ClusterSettings

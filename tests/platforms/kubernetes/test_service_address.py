@@ -4,8 +4,8 @@ from unittest.mock import Mock
 
 import pytest
 
-from simian_army.core.model import Target
-from simian_army.core.reasons import Code
+from simian_army.core.model.entities import Target
+from simian_army.core.model.reasons import Code
 from simian_army.platforms.kubernetes.service_address import REQUEST, ServiceAddress, address_of
 from simian_army.platforms.kubernetes.settings import ClusterSettings
 from simian_army.safety.probes.traffic import find_traffic

@@ -2,11 +2,11 @@
 
 import pytest
 
-from simian_army.core.errors import Forbidden
-from simian_army.core.kubernetes.services import routing_services
-from simian_army.core.kubernetes.workload_facts import SERVICES, services_of
-from simian_army.core.model import Selector
-from simian_army.core.reasons import Code
+from simian_army.core.model.entities import Selector
+from simian_army.core.model.kubernetes.services import routing_services
+from simian_army.core.model.kubernetes.workload_facts import SERVICES, services_of
+from simian_army.core.model.reasons import Code
+from simian_army.core.util.errors import Forbidden
 from simian_army.platforms.kubernetes.callers import CallerSearch
 from simian_army.platforms.kubernetes.service_address import find_address
 from simian_army.platforms.kubernetes.service_backends import Backend, match_services

@@ -6,7 +6,7 @@ from contextlib import closing
 
 import pytest
 
-from simian_army.core.errors import Gone, Refused
+from simian_army.core.util.errors import Gone, Refused
 from simian_army.platforms.kubernetes.kinds import POD, SECRET
 from simian_army.platforms.kubernetes.listing import ObjectLists
 from simian_army.platforms.kubernetes.request import Call

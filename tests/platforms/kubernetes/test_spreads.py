@@ -2,8 +2,8 @@
 
 import pytest
 
-from simian_army.core.kubernetes.capacity import DEMAND, NodeLoad, PodDemand
-from simian_army.core.values import replace
+from simian_army.core.model.kubernetes.capacity import DEMAND, NodeLoad, PodDemand
+from simian_army.core.util.values import replace
 from simian_army.platforms.kubernetes.nodes import Node
 from simian_army.platforms.kubernetes.spreads import find_excess_pods
 from tests.safety.scenes import pod

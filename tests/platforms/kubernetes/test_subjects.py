@@ -4,7 +4,7 @@ from __future__ import annotations
 
 import pytest
 
-from simian_army.core.model import Json
+from simian_army.core.model.entities import Json
 from simian_army.platforms.kubernetes.subjects import subject_facts
 
 DIGEST = f"sha256:{'ab' * 32}"

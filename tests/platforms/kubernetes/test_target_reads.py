@@ -6,7 +6,7 @@ import gc
 import weakref
 from collections import Counter
 
-from simian_army.core.model import Selector
+from simian_army.core.model.entities import Selector
 from tests.platforms.kubernetes.stub import FakeApi, connected, namespace, shop
 from tests.stub_server import serving
 from tools.cluster.waiting import until

@@ -11,8 +11,8 @@ from pathlib import Path
 import pytest
 from kubernetes.client import ApiClient
 
-from simian_army.core.threads import in_background
-from simian_army.core.values import replace
+from simian_army.core.util.threads import in_background
+from simian_army.core.util.values import replace
 from simian_army.platforms.kubernetes.connections import Access, Tls, open_session
 from simian_army.platforms.kubernetes.errors import NotSentError
 from simian_army.platforms.kubernetes.kinds import POD

@@ -7,8 +7,8 @@ from typing import Any
 import pytest
 import structlog
 
-from simian_army.core.amounts import Amount
-from simian_army.core.kubernetes.workload_facts import (
+from simian_army.core.model.entities import Selector
+from simian_army.core.model.kubernetes.workload_facts import (
     AUTOSCALERS,
     BUDGET_STATUS,
     LIMITS,
@@ -20,7 +20,7 @@ from simian_army.core.kubernetes.workload_facts import (
     limits_of,
     placement_of,
 )
-from simian_army.core.model import Selector
+from simian_army.core.util.amounts import Amount
 from tests.platforms.kubernetes.budgets import autoscaler, budget
 from tests.platforms.kubernetes.stub import FakeApi, Obj, connected, meta, obj, shop
 from tests.stub_server import serving

@@ -6,7 +6,7 @@ from contextlib import closing
 from datetime import UTC, datetime
 from typing import Any
 
-from simian_army.core.model import Mark, Target
+from simian_army.core.model.entities import Mark, Target
 from simian_army.platforms.toxiproxy.platform import Toxiproxy
 from simian_army.platforms.toxiproxy.server import id_of
 from simian_army.platforms.toxiproxy.settings import ToxiproxySettings

@@ -9,8 +9,8 @@ import pytest
 from hypothesis import given, settings
 from hypothesis import strategies as st
 
-from simian_army.core.errors import UsageError
-from simian_army.core.model import Mark
+from simian_army.core.model.entities import Mark
+from simian_army.core.util.errors import UsageError
 from simian_army.platforms.toxiproxy.marks import is_genuine, parse, toxic_name, without_number
 
 KEY = b"a key of the fleet"

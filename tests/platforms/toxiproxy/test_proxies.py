@@ -12,9 +12,9 @@ from typing import Any
 import pytest
 from structlog.testing import capture_logs
 
-from simian_army.core.errors import Gone, PlatformError, Refused, Unknown
-from simian_army.core.model import Identity, Selector
-from simian_army.core.ports.toxiproxy import validated
+from simian_army.core.model.entities import Identity, Selector
+from simian_army.core.plugins.ports.toxiproxy import validated
+from simian_army.core.util.errors import Gone, PlatformError, Refused, Unknown
 from simian_army.embedded.toxiproxy.server import ToxiServer
 from tests.platforms.toxiproxy.stub import LATENCY, MARK, at, connected, proxy, toxi_error
 from tests.stub_server import Reply, Request, serving

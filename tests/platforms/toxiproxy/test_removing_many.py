@@ -8,8 +8,8 @@ from dataclasses import dataclass, field, replace
 
 import pytest
 
-from simian_army.core.model import Mark, Target
-from simian_army.core.ports.toxiproxy import Removal
+from simian_army.core.model.entities import Mark, Target
+from simian_army.core.plugins.ports.toxiproxy import Removal
 from simian_army.platforms.toxiproxy import batch
 from simian_army.platforms.toxiproxy.platform import Toxiproxy
 from simian_army.testing import FakeClock

@@ -10,9 +10,9 @@ from typing import Any
 import pytest
 import toxiproxy as library
 
-from simian_army.core.clock import SystemClock
-from simian_army.core.errors import ConfigError, PlatformError
-from simian_army.core.model import Selector
+from simian_army.core.model.entities import Selector
+from simian_army.core.util.clock import SystemClock
+from simian_army.core.util.errors import ConfigError, PlatformError
 from simian_army.embedded.toxiproxy.server import ToxiServer
 from simian_army.platforms.toxiproxy.checks import check_exposure
 from simian_army.platforms.toxiproxy.client import ToxiproxyClient, bind_library

@@ -7,7 +7,7 @@ from pathlib import Path
 
 import pytest
 
-from simian_army.core.errors import PlatformError, Unknown
+from simian_army.core.util.errors import PlatformError, Unknown
 from tests.embedded.toxiproxy.toxiproxy_api import Client, ProbedApi
 from tests.platforms.toxiproxy.stub import LATENCY, MARK, at, connected
 from tools.cluster.toxi import Toxi

@@ -8,10 +8,10 @@ import pytest
 
 from simian_army.app.build import build_app
 from simian_army.app.context import open_context, read_config
-from simian_army.core.events import Phase
-from simian_army.core.kubernetes.pods import KILLED, PodChange
-from simian_army.core.payloads.results import OutcomeData
-from simian_army.core.reasons import Code
+from simian_army.core.events.event import Phase
+from simian_army.core.events.payloads.results import OutcomeData
+from simian_army.core.model.kubernetes.pods import KILLED, PodChange
+from simian_army.core.model.reasons import Code
 from tools.cluster.fleet import KEY
 from tools.cluster.node import RESTRICTED, container, pod_spec
 from tools.cluster.waiting import until

@@ -11,7 +11,7 @@ from simian_army.agent import after_rollouts
 from simian_army.app.agent import build_agent
 from simian_army.app.build import build_app
 from simian_army.app.context import open_context, read_config
-from simian_army.core.events import Phase
+from simian_army.core.events.event import Phase
 from tests.stories.shop import events, finish
 from tools.cluster.fleet import FleetOptions, fleet
 from tools.cluster.plane import Cluster

@@ -4,7 +4,7 @@ import json
 
 import pytest
 
-from simian_army.core.threads import in_background
+from simian_army.core.util.threads import in_background
 from tools.cluster import world
 from tools.cluster.fleet import FleetOptions, fleet
 from tools.cluster.waiting import BUSY, until

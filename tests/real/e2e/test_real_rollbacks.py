@@ -14,8 +14,8 @@ from simian_army.app.agent import build_agent
 from simian_army.app.build import App, build_app
 from simian_army.app.context import open_context, read_config
 from simian_army.cli.common.feature_tasks import feature_tasks
-from simian_army.core.events import Phase
-from simian_army.core.severity import is_bad_outcome
+from simian_army.core.events.event import Phase
+from simian_army.core.events.severity import is_bad_outcome
 from simian_army.features.immune.system import ImmuneSystem
 from simian_army.measuring import sampling
 from tests.stories.rollouts import HealthPage, break_page, outcomes

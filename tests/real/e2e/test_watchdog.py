@@ -11,7 +11,7 @@ from pathlib import Path
 
 import pytest
 
-from simian_army.core import marks
+from simian_army.core.model import marks
 from tests.real.e2e.processes import no_process_stays, processes
 from tests.stories.shop import INCONCLUSIVE, Shop, monkey, open_shop
 from tools.cluster.fleet import Fleet

@@ -14,9 +14,9 @@ from collections.abc import Callable, Iterator
 from contextlib import suppress
 from pathlib import Path
 
-from simian_army.core.events import AuditEvent, Phase
-from simian_army.core.payloads.base import AnyData
-from simian_army.core.payloads.results import ResilienceData
+from simian_army.core.events.event import AuditEvent, Phase
+from simian_army.core.events.payloads.base import AnyData
+from simian_army.core.events.payloads.results import ResilienceData
 from tests.helm.chart import HOME
 from tests.real.fleet.criteria import CLEANUP_SECONDS, judge_ledger, judge_memory, not_interrupted
 from tests.real.fleet.scenario import BYSTANDER, SETTINGS

@@ -6,12 +6,12 @@ from collections import Counter
 from collections.abc import Iterator, Sequence
 from statistics import median
 
-from simian_army.core.events import ENDS, AuditEvent, Phase
-from simian_army.core.payloads.base import EventData
-from simian_army.core.payloads.faults import EndData, IntentData
-from simian_army.core.payloads.results import ResilienceData
-from simian_army.core.reasons import Code
-from simian_army.core.resilience.model import ResilienceTest
+from simian_army.core.events.event import ENDS, AuditEvent, Phase
+from simian_army.core.events.payloads.base import EventData
+from simian_army.core.events.payloads.faults import EndData, IntentData
+from simian_army.core.events.payloads.results import ResilienceData
+from simian_army.core.model.reasons import Code
+from simian_army.core.model.resilience.model import ResilienceTest
 from simian_army.results.runs import result_of
 from tests.real.fleet.scenario import OPTED_IN, SERVICES, SOUND, WEAK, WEAKNESS
 from tests.real.harness.report import Criterion, none_of

@@ -4,9 +4,9 @@ from __future__ import annotations
 
 import pytest
 
-from simian_army.core.events import AuditEvent, Phase
-from simian_army.core.payloads.results import ResilienceData
-from simian_army.core.resilience.model import ResilienceReport, ResilienceTest, Weakness
+from simian_army.core.events.event import AuditEvent, Phase
+from simian_army.core.events.payloads.results import ResilienceData
+from simian_army.core.model.resilience.model import ResilienceReport, ResilienceTest, Weakness
 from simian_army.features.resilience.replicas.kubernetes.lifecycle import probe_window
 from tests.ledger.places import NOW
 from tests.real.fleet.criteria import judge_ledger, judge_memory

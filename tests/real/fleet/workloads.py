@@ -6,7 +6,7 @@ from collections.abc import Iterator
 from contextlib import ExitStack, contextmanager, suppress
 from dataclasses import dataclass
 
-from simian_army.core.resilience.names import POD_PREFIX
+from simian_army.core.model.resilience.names import POD_PREFIX
 from tests.helm.chart import FULL, HOME
 from tests.real.fleet.scenario import BYSTANDER, OPTED_IN, SERVICES
 from tests.real.harness.release import POLL, SIMIAN, Release

@@ -14,7 +14,7 @@ from dataclasses import dataclass
 from pathlib import Path
 from tempfile import TemporaryDirectory
 
-from simian_army.core.events import AuditEvent
+from simian_army.core.events.event import AuditEvent
 from simian_army.ledger.rows import from_row
 from tests.helm.chart import CHART, FULL, HOME, RELEASE, Helm
 from tests.real.cluster import agent_image, machine, stock_programs

@@ -10,7 +10,7 @@ import sys
 from collections.abc import Sequence
 from concurrent.futures import Future, ThreadPoolExecutor
 
-from simian_army.core.events import Phase
+from simian_army.core.events.event import Phase
 from tests.real.cluster import machine
 from tests.real.harness.release import POLL, Release, open_release
 from tests.real.harness.report import Report, log, parse_options

@@ -10,7 +10,7 @@ from collections.abc import Iterator, Sequence
 from dataclasses import dataclass
 from math import nan
 
-from simian_army.core.causes import CauseCode
+from simian_army.core.evidence.causes import CauseCode
 from tests.real.harness.report import Criterion
 from tests.real.harness.traffic import Result, errors, median_ms
 from tests.real.latency.scenarios import Scenario

@@ -10,8 +10,8 @@ from dataclasses import dataclass
 from pathlib import Path
 
 from simian_army.app.context import open_context, read_config
-from simian_army.core.errors import PlatformError
-from simian_army.core.events import AuditEvent, Phase
+from simian_army.core.events.event import AuditEvent, Phase
+from simian_army.core.util.errors import PlatformError
 from simian_army.judge.metrics.prometheus import read_prometheus
 from simian_army.judge.metrics.series import Buckets
 from simian_army.results.measurements import Conclusion, measurement_of

@@ -7,7 +7,7 @@ import shlex
 
 import pytest
 
-from simian_army.core.spare import SPARE_ON
+from simian_army.core.model.spared_days import SPARE_ON
 from tests.real.harness.traffic import errors
 from tests.real.latency.world import ADDRESS, SERVICE, SPACE, Shop, median
 from tools.cluster.fleet import stop_command_in

@@ -8,8 +8,8 @@ from contextlib import ExitStack, contextmanager
 from dataclasses import replace
 from math import inf
 
-from simian_army.core.events import AuditEvent, Phase
-from simian_army.core.payloads.faults import DelayData
+from simian_army.core.events.event import AuditEvent, Phase
+from simian_army.core.events.payloads.faults import DelayData
 from tests.real.harness.dns import HOST, HOST_ADDRESS
 from tests.real.harness.release import ON_REQUEST, POLL, Release
 from tests.real.harness.traffic import send_traffic

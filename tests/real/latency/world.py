@@ -12,7 +12,7 @@ from pathlib import Path
 from tempfile import mkdtemp
 from typing import Any
 
-from simian_army.core import marks
+from simian_army.core.model import marks
 from simian_army.faults.kubernetes.latency.proxy_pods import REVERT_SECONDS
 from tests.helm.chart import Helm
 from tests.real.e2e.processes import processes

@@ -5,7 +5,7 @@ from __future__ import annotations
 from collections.abc import Collection, Iterator, Mapping, Sequence
 from dataclasses import dataclass, field, replace
 
-from simian_army.core.causes import CauseCode
+from simian_army.core.evidence.causes import CauseCode
 from tests.real.harness.report import Criterion, none_of
 from tests.real.harness.traffic import Result, errors, median_ms
 from tests.real.monkeys.model import Case, Experience

@@ -17,7 +17,7 @@ from collections import deque
 from collections.abc import Iterator
 from contextlib import contextmanager
 
-from simian_army.core.clock import Clock
+from simian_army.core.util.clock import Clock
 from simian_army.injector.messages import InjectorError
 from simian_army.injector.qdisc import DELAYED_CLASS, QUEUE_LIMIT, Qdisc
 

@@ -4,7 +4,7 @@ from dataclasses import replace
 
 import pytest
 
-from simian_army.core.causes import CauseCode
+from simian_army.core.evidence.causes import CauseCode
 from tests.real.harness.report import Criterion
 from tests.real.harness.traffic import Result
 from tests.real.monkeys.criteria import KUBERNETES_CAUSES, LONGEST_WAIT, Trial, judge, judge_causes

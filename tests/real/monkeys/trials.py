@@ -13,9 +13,9 @@ from datetime import datetime
 from functools import partial
 from pathlib import Path
 
-from simian_army.core.events import AuditEvent, Phase
-from simian_army.core.payloads.results import OutcomeData
-from simian_army.core.printed_commands import CONTEXT
+from simian_army.core.events.event import AuditEvent, Phase
+from simian_army.core.events.payloads.results import OutcomeData
+from simian_army.core.util.printed_commands import CONTEXT
 from simian_army.injector import qdisc
 from simian_army.results.model import qualified
 from tests.real.harness.release import ON_REQUEST, POLL, RUN_SECONDS, SIMIAN, Release, Run

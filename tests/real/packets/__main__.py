@@ -10,7 +10,7 @@ import sys
 from datetime import timedelta
 from pathlib import Path
 
-from simian_army.core.packets import InjectorSettings
+from simian_army.core.evidence.packets import InjectorSettings
 from simian_army.faults.kubernetes.packets.manifest import blackhole_spec, delay_specs, injector_pod_spec
 from tests.real.harness.report import Criterion, Report, none_of
 from tests.real.packets import guest, machine

@@ -3,7 +3,7 @@
 import pytest
 from msgspec import ValidationError
 
-from simian_army.core.conversion import convert
+from simian_army.core.util.conversion import convert
 from simian_army.injector.messages import InjectorSpec
 
 VALID = {"address": "10.1.0.2", "exempt": ["fd00::1", "10.2.0.0/16"], "start_by": 30, "until": 45, "seconds": 45}

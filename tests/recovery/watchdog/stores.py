@@ -4,8 +4,8 @@ from __future__ import annotations
 
 from datetime import UTC, datetime, timedelta
 
-from simian_army.core.events import HeldFault, Run
-from simian_army.core.model import Fault, Target
+from simian_army.core.events.event import HeldFault, Run
+from simian_army.core.model.entities import Fault, Target
 from tests.marks import signed
 
 KEY = b"a-fleet-key-of-32-characters-xyz"

@@ -10,8 +10,8 @@ from typing import cast
 import pytest
 
 from simian_army.core.fault_options import FaultKinds
-from simian_army.core.model import Evidence, Fault, Mark
-from simian_army.core.protocols import FaultKind
+from simian_army.core.model.entities import Evidence, Fault, Mark
+from simian_army.core.plugins.protocols import FaultKind
 from simian_army.recovery.watchdog.files import FileRecordStore
 from simian_army.recovery.watchdog.heartbeat import STOPPED
 from simian_army.recovery.watchdog.record import Record, to_text

@@ -9,10 +9,10 @@ from typing import cast
 
 import pytest
 
-from simian_army.core.clock import SystemClock
-from simian_army.core.errors import Refused
 from simian_army.core.fault_options import FaultKinds
-from simian_army.core.protocols import FaultKind
+from simian_army.core.plugins.protocols import FaultKind
+from simian_army.core.util.clock import SystemClock
+from simian_army.core.util.errors import Refused
 from simian_army.recovery.watchdog import client as client_module
 from simian_army.recovery.watchdog.client import WatchdogClient
 from simian_army.recovery.watchdog.files import FileRecordStore

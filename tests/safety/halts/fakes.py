@@ -7,8 +7,8 @@ from collections.abc import Collection, Mapping
 from dataclasses import dataclass, field
 from typing import Any
 
-from simian_army.core.clock import Clock
-from simian_army.core.model import Halt
+from simian_army.core.model.entities import Halt
+from simian_army.core.util.clock import Clock
 from simian_army.safety.halts.reader import HaltReader
 from simian_army.safety.halts.sources import Unreadable
 from tests.engine.fakes import NOW, FakeClock, here

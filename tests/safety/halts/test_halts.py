@@ -8,9 +8,9 @@ import pytest
 from hypothesis import given
 from hypothesis import strategies as st
 
-from simian_army.core.clock import SystemClock
-from simian_army.core.model import Halt
-from simian_army.core.threads import start_thread
+from simian_army.core.model.entities import Halt
+from simian_army.core.util.clock import SystemClock
+from simian_army.core.util.threads import start_thread
 from simian_army.safety.halts import reader as module
 from simian_army.safety.halts.reader import HaltReader
 from simian_army.safety.halts.sources import BrokenSource

@@ -2,8 +2,8 @@
 
 from __future__ import annotations
 
-from simian_army.core.reasons import Code
-from simian_army.core.values import replace
+from simian_army.core.model.reasons import Code
+from simian_army.core.util.values import replace
 from simian_army.engine.early_end import MAX_HALT_UNKNOWN
 from simian_army.engine.hold import FaultHolder
 from tests.engine.fakes import HolderSetup

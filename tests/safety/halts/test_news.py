@@ -7,8 +7,8 @@ from pathlib import Path
 
 import pytest
 
-from simian_army.core.errors import AlreadyThere
-from simian_army.core.events import EventFactory, Phase
+from simian_army.core.events.event import EventFactory, Phase
+from simian_army.core.util.errors import AlreadyThere
 from simian_army.ledger.ledger import SqlLedger
 from simian_army.safety.halts.reader import HaltReader
 from simian_army.safety.halts.recorder import HaltRecorder

@@ -19,7 +19,7 @@ import pytest
 from hypothesis import Phase, settings
 
 import simian_army.config.schema  # noqa: F401 - slow to import, and knows no guard: once, before the forks
-from simian_army.core.clock import SystemClock
+from simian_army.core.util.clock import SystemClock
 
 LIMIT = 300.0
 """Seconds after which tests that have not ended count as having noticed: the flip runs in circles."""

@@ -8,8 +8,8 @@ from datetime import date, datetime, time, timedelta
 from fractions import Fraction
 from typing import Any
 
-from simian_army.core.attempts import Attempt
-from simian_army.core.events import Phase
+from simian_army.core.events.attempts import Attempt
+from simian_army.core.events.event import Phase
 from tests.safety.oracle.blackouts import UnknownError, is_holiday
 from tests.safety.oracle.case import Case, duration, harmed, places
 

@@ -11,8 +11,8 @@ from functools import lru_cache
 from typing import Any
 from zoneinfo import ZoneInfo
 
-from simian_army.core.model import Fault, Target
-from simian_army.core.protocols import Scene
+from simian_army.core.model.entities import Fault, Target
+from simian_army.core.plugins.protocols import Scene
 
 UNITS = {"s": 1, "m": 60, "h": 3600, "d": 86400}
 PREFIX = "simian-army/"

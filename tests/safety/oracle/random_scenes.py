@@ -12,11 +12,11 @@ from functools import lru_cache
 from random import Random
 from typing import Any, NamedTuple
 
-from simian_army.core.attempts import Attempt, StoppedGroup
-from simian_army.core.events import Phase
-from simian_army.core.model import ClockReading, Fault, Floor, Halt, Health, Identity, Level, Target
-from simian_army.core.protocols import Scene
-from simian_army.core.targets import annotation_key
+from simian_army.core.events.attempts import Attempt, StoppedGroup
+from simian_army.core.events.event import Phase
+from simian_army.core.model.entities import ClockReading, Fault, Floor, Halt, Health, Identity, Level, Target
+from simian_army.core.model.targets import annotation_key
+from simian_army.core.plugins.protocols import Scene
 from tests.safety.oracle.case import KINDS, Case, Config, Outside, stopped_by
 from tests.safety.oracle.random_config import CALENDARS, MONKEYS, platform_of
 from tests.safety.oracle.rules import RULES, denying

@@ -18,12 +18,12 @@ import yaml
 from simian_army.app.blackouts import blackout_guard
 from simian_army.app.context import read_config
 from simian_army.app.guards import GuardInputs, all_guards
-from simian_army.core.errors import PlatformError
 from simian_army.core.fault_options import FaultKinds
-from simian_army.core.model import Decision
-from simian_army.core.ports.aws import Alarm
-from simian_army.core.ports.kubernetes import ExtensionService
-from simian_army.core.protocols import Guard
+from simian_army.core.model.entities import Decision
+from simian_army.core.plugins.ports.aws import Alarm
+from simian_army.core.plugins.ports.kubernetes import ExtensionService
+from simian_army.core.plugins.protocols import Guard
+from simian_army.core.util.errors import PlatformError
 from simian_army.engine.decisions.guards import ask_guard
 from simian_army.platforms.probe_server import Pairs, ProbeResponse
 from simian_army.safety.probes.alertmanager import AlertmanagerProbe

@@ -13,9 +13,9 @@ from datetime import timedelta
 from itertools import combinations
 from typing import Any
 
-from simian_army.core.events import Phase
-from simian_army.core.model import Health, Target
-from simian_army.core.targets import annotation_key
+from simian_army.core.events.event import Phase
+from simian_army.core.model.entities import Health, Target
+from simian_army.core.model.targets import annotation_key
 from tests.safety.oracle import blackouts, budget
 from tests.safety.oracle.case import (
     KINDS,

@@ -19,9 +19,9 @@ import pytest
 import yaml
 
 from simian_army.app.guards import BUILT_IN
-from simian_army.core.attempts import Attempt
-from simian_army.core.events import Phase
-from simian_army.core.protocols import Scene
+from simian_army.core.events.attempts import Attempt
+from simian_army.core.events.event import Phase
+from simian_army.core.plugins.protocols import Scene
 from simian_army.engine.decisions.guard_options import GuardOptions
 from simian_army.engine.partial_drains import choose_evictions
 from simian_army.safety.halt import NOT_HALTED

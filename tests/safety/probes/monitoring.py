@@ -8,7 +8,7 @@ from collections.abc import Iterator
 from contextlib import contextmanager
 from pathlib import Path
 
-from simian_army.core.errors import PlatformError
+from simian_army.core.util.errors import PlatformError
 from tests.real.cluster import debian, policy
 from tests.safety.probes.probing import server
 from tools.cluster.process import Part, free_port

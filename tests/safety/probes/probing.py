@@ -2,8 +2,8 @@
 
 from __future__ import annotations
 
-from simian_army.core.clock import Clock, SystemClock
-from simian_army.core.model import Json, Target
+from simian_army.core.model.entities import Json, Target
+from simian_army.core.util.clock import Clock, SystemClock
 from simian_army.platforms.probe_server import Credentials, ProbeServer
 from simian_army.safety.probes.probe import Probe, ProbeResult
 from simian_army.safety.probes.runner import ProbeRunner

@@ -9,8 +9,8 @@ from datetime import timedelta
 import pytest
 
 from simian_army.config.steady_state import CLOUDWATCH_LAG
-from simian_army.core.errors import PlatformError
-from simian_army.core.ports.aws import PERIOD, SETTLING
+from simian_army.core.plugins.ports.aws import PERIOD, SETTLING
+from simian_army.core.util.errors import PlatformError
 from simian_army.embedded.aws import CloudServer
 from simian_army.embedded.aws_additions.base import write_answer
 from simian_army.platforms.aws.cloudwatch import AlarmReader, Metric, MetricReader

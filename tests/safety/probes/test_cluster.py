@@ -7,8 +7,8 @@ from dataclasses import dataclass
 
 import pytest
 
-from simian_army.core.amounts import Amount
-from simian_army.core.model import Health
+from simian_army.core.model.entities import Health
+from simian_army.core.util.amounts import Amount
 from simian_army.safety.probes.cluster import NodeProbe, WorkloadProbe
 from simian_army.safety.probes.runner import ProbeRunner
 from simian_army.testing import FakeClock

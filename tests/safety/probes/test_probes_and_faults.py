@@ -11,7 +11,7 @@ import pytest
 
 from simian_army.app.build import App
 from simian_army.cli.check import check
-from simian_army.core.events import Phase
+from simian_army.core.events.event import Phase
 from simian_army.safety.probes import runner
 from tests.stories.shop import CORDON_NODES, Shop, denials, monkey, open_shop, run_monkey
 from tests.stub_server import Reply, Request, StubServer, serving

@@ -8,7 +8,7 @@ from typing import Any
 
 import pytest
 
-from simian_army.core.model import Target
+from simian_army.core.model.entities import Target
 from simian_army.platforms.promql import matcher, parse
 from simian_army.safety.probes.alertmanager import AlertmanagerProbe
 from simian_army.safety.probes.probe import ProbeRequest, ProbeResult

@@ -2,10 +2,10 @@
 
 import pytest
 
-from simian_army.core.errors import PlatformError
-from simian_army.core.model import Level
-from simian_army.core.reasons import Code
-from simian_army.core.targets import MOST_WORKLOADS
+from simian_army.core.model.entities import Level
+from simian_army.core.model.reasons import Code
+from simian_army.core.model.targets import MOST_WORKLOADS
+from simian_army.core.util.errors import PlatformError
 from simian_army.platforms.kubernetes.settings import IN_CLUSTER, ClusterSettings
 from simian_army.safety.probes.callers import CallerTraffic
 from simian_army.safety.probes.pod_traffic import find_pod_traffic

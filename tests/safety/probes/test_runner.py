@@ -9,7 +9,7 @@ from dataclasses import dataclass, field
 
 import pytest
 
-from simian_army.core.errors import PlatformError
+from simian_army.core.util.errors import PlatformError
 from simian_army.safety.probes.probe import ProbeRequest, ProbeResult
 from simian_army.safety.probes.runner import FORGET, FRESH, KEPT, RENEW, THREADS, ProbeRunner
 from tests.engine.fakes import FakeClock

@@ -10,7 +10,7 @@ from pathlib import Path
 
 import pytest
 
-from simian_army.core.errors import PlatformError
+from simian_army.core.util.errors import PlatformError
 from simian_army.safety.probes.probe import ProbeRequest
 from simian_army.safety.probes.web_page import WebPageProbe
 from tests.safety.probes.probing import pod, run_probe, server

@@ -12,7 +12,7 @@ from zoneinfo import ZoneInfo
 import pytest
 
 from simian_army.config.blackouts import shown
-from simian_army.core.errors import CalendarError
+from simian_army.core.util.errors import CalendarError
 from simian_army.scheduler.calendars import feed as feeds
 from simian_army.scheduler.calendars.events import CalendarEvents
 from simian_army.scheduler.calendars.feed import LIMIT, CalendarCopy, CalendarFeed, fetcher

@@ -7,7 +7,7 @@ from datetime import date
 import holidays
 import pytest
 
-from simian_army.core.errors import CalendarError
+from simian_army.core.util.errors import CalendarError
 from simian_army.scheduler.calendars.holidays import OTHER_COUNTRY_NAMES, PublicHolidays, find_holidays_mistake
 
 

@@ -10,7 +10,7 @@ from http.client import HTTPConnection
 from pathlib import Path
 from typing import Any
 
-from simian_army.core.values import replace
+from simian_army.core.util.values import replace
 from simian_army.embedded.demo_proxies import Backend, request_seconds
 from simian_army.embedded.toxiproxy.server import ToxiServer
 from simian_army.sidecar.proxy_pod.controller import STEP, Locations, ProxyController

@@ -8,8 +8,8 @@ from typing import Any
 
 import msgspec
 
-from simian_army.core.clock import SystemClock
-from simian_army.core.conversion import decode
+from simian_army.core.util.clock import SystemClock
+from simian_army.core.util.conversion import decode
 from simian_army.sidecar.proxy_pod.messages import (
     FOLDER,
     READY_PROBE,

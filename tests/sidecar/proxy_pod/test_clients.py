@@ -7,8 +7,8 @@ from http.client import HTTPConnection
 
 import pytest
 
-from simian_army.core.clock import SystemClock
-from simian_army.core.values import replace
+from simian_army.core.util.clock import SystemClock
+from simian_army.core.util.values import replace
 from simian_army.platforms.kubernetes.service_address import ServiceAddress
 from simian_army.safety.probes.traffic import ServiceClient
 from simian_army.sidecar.proxy_pod.connections import source_addresses

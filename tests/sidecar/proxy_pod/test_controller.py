@@ -10,8 +10,8 @@ from typing import Any
 import msgspec
 import pytest
 
-from simian_army.core.conversion import decode
-from simian_army.core.values import replace
+from simian_army.core.util.conversion import decode
+from simian_army.core.util.values import replace
 from simian_army.sidecar.proxy_pod import controller as controller_module
 from simian_army.sidecar.proxy_pod.messages import Greeting, OutsideHost, ProxiedPort, ProxySpec
 from tests.refusing import refusing_port

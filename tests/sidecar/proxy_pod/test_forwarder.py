@@ -14,7 +14,7 @@ from contextlib import contextmanager, suppress
 import msgspec
 import pytest
 
-from simian_army.core.clock import SystemClock
+from simian_army.core.util.clock import SystemClock
 from simian_army.sidecar.proxy_pod.messages import SPEC_VARIABLE, OutsideHost, ProxiedPort, ProxySpec
 from simian_army.sidecar.proxy_pod.upstreams import ALWAYS_BLOCKED, REFUSAL_PAUSE, Upstreams, is_blocked, parse_networks
 from tests.capabilities import needs_loopback_range

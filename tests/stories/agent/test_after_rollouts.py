@@ -16,9 +16,9 @@ from simian_army.cli.check import check
 from simian_army.cli.plan import plan
 from simian_army.cli.status import status
 from simian_army.cli.why import why
-from simian_army.core.errors import ConfigError
-from simian_army.core.events import Phase
-from simian_army.core.reasons import Code
+from simian_army.core.events.event import Phase
+from simian_army.core.model.reasons import Code
+from simian_army.core.util.errors import ConfigError
 from simian_army.extensions.resilience.runs import ResilienceExtension
 from tests.stories.shop import (
     ALWAYS_BLACKOUT,

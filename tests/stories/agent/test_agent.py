@@ -16,9 +16,9 @@ from simian_army.agent.request_handler import RequestReader
 from simian_army.agent.search_ahead import SearchAhead
 from simian_army.app.agent import build_agent
 from simian_army.app.build import App
-from simian_army.core.errors import LedgerError, PlatformError
-from simian_army.core.events import AuditEvent, Phase
-from simian_army.core.versions import PROTOCOL
+from simian_army.core.events.event import AuditEvent, Phase
+from simian_army.core.model.protocol_version import PROTOCOL
+from simian_army.core.util.errors import LedgerError, PlatformError
 from simian_army.engine.engine import Engine
 from simian_army.engine.find import FoundCandidates
 from simian_army.testing import FakeClock

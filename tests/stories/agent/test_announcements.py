@@ -13,10 +13,10 @@ import pytest
 
 from simian_army.agent.announcements import announced_runs
 from simian_army.cli.why import why
-from simian_army.core.errors import LedgerError
-from simian_army.core.events import AuditEvent, Phase
-from simian_army.core.spare import SPARE_ON
-from simian_army.core.targets import OWNER
+from simian_army.core.events.event import AuditEvent, Phase
+from simian_army.core.model.spared_days import SPARE_ON
+from simian_army.core.model.targets import OWNER
+from simian_army.core.util.errors import LedgerError
 from tests.monitoring.notifications.receiver import Receiver, receiver
 from tests.stories.announcing import PODS, announcing
 from tests.stories.shop import OPT_IN, OPT_OUT, Shop, events, monkey, open_shop, revert_all, workload

@@ -10,8 +10,8 @@ from typing import Any
 import pytest
 
 from simian_army.cli import revert as revert_command
-from simian_army.core.events import Phase
-from simian_army.core.marks import ABOUT
+from simian_army.core.events.event import Phase
+from simian_army.core.model.marks import ABOUT
 from simian_army.report.runs import read_run
 from tests.stories.shop import (
     CORDON_NODES,

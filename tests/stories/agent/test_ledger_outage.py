@@ -8,11 +8,11 @@ import pytest
 
 from simian_army.agent.attended_runs import AttendedRuns
 from simian_army.agent.client import INJECT
-from simian_army.core import ledger_outage
-from simian_army.core.errors import LedgerError
-from simian_army.core.events import Phase
-from simian_army.core.ledger_outage import MAX_OUTAGE
-from simian_army.core.payloads.fleet import RequestData
+from simian_army.core.events import ledger_outage
+from simian_army.core.events.event import Phase
+from simian_army.core.events.ledger_outage import MAX_OUTAGE
+from simian_army.core.events.payloads.fleet import RequestData
+from simian_army.core.util.errors import LedgerError
 from simian_army.ledger.ledger import SqlLedger
 from tests.stories.holds import end_holds
 from tests.stories.shop import CORDON_NODES, DONE, INCONCLUSIVE, agent_if

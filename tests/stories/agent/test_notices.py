@@ -8,7 +8,7 @@ import pytest
 
 from simian_army.cli.check import check
 from simian_army.cli.run import run
-from simian_army.core.errors import ConfigError
+from simian_army.core.util.errors import ConfigError
 from tests.monitoring.notifications.receiver import receiver
 from tests.stories.notifications import notices
 from tests.stories.shop import EVICT_PODS, Shop

@@ -12,7 +12,7 @@ from icalendar import Calendar
 
 from simian_army.cli.once import once
 from simian_army.cli.plan import plan
-from simian_army.core.errors import UsageError
+from simian_army.core.util.errors import UsageError
 from simian_army.engine import observe
 from simian_army.faults.kubernetes.node_cordon import NodeCordon
 from simian_army.forecast.lasting_denials import LastingDenials

@@ -14,8 +14,8 @@ from simian_army.cli.halt import halt
 from simian_army.cli.plan import plan
 from simian_army.cli.run import describe_agent
 from simian_army.cli.why import why
-from simian_army.core.events import Phase
-from simian_army.core.payloads.faults import IntentData
+from simian_army.core.events.event import Phase
+from simian_army.core.events.payloads.faults import IntentData
 from simian_army.engine.decisions.guards import denials
 from simian_army.features.resilience.replica import Stopped
 from simian_army.forecast.simulation import FireList, Simulation

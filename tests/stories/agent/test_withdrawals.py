@@ -14,10 +14,10 @@ from simian_army.actions.runs.request import RunRequest
 from simian_army.actions.runs.whole_run import WholeRun
 from simian_army.agent.client import AgentClient
 from simian_army.agent.request_handler import RequestHandler
-from simian_army.core.errors import LedgerError, UsageError
-from simian_army.core.events import Phase
-from simian_army.core.payloads.fleet import RequestData
-from simian_army.core.run_requests import ACKNOWLEDGE, WITHDRAW, request_note
+from simian_army.core.events.event import Phase
+from simian_army.core.events.payloads.fleet import RequestData
+from simian_army.core.events.request_notes import ACKNOWLEDGE, WITHDRAW, request_note
+from simian_army.core.util.errors import LedgerError, UsageError
 from simian_army.engine import engine
 from simian_army.ledger.ledger import SqlLedger
 from simian_army.results.model import NOT_STARTED

@@ -10,8 +10,8 @@ from pathlib import Path
 
 import pytest
 
-from simian_army.core.events import Phase
-from simian_army.core.payloads.results import OutcomeData
+from simian_army.core.events.event import Phase
+from simian_army.core.events.payloads.results import OutcomeData
 from simian_army.embedded.aws_additions.cloudwatch import LateMetrics
 from simian_army.engine.evidence import real_work
 from simian_army.results.outcome_explanations import explain_outcome

@@ -7,7 +7,7 @@ from typing import Any
 
 import pytest
 
-from simian_army.core.clock import SystemClock
+from simian_army.core.util.clock import SystemClock
 from simian_army.engine.evidence import cloud_workloads
 from tests.platforms.aws.ecs import OPTED_IN, deployment
 from tests.platforms.aws.trouble import failing

@@ -13,10 +13,10 @@ from simian_army.app.context import read_config
 from simian_army.app.guards import _myself_guard
 from simian_army.cli.once import once
 from simian_army.cli.why import why
-from simian_army.core.errors import ConfigError
-from simian_army.core.events import Phase
-from simian_army.core.model import Selector
-from simian_army.core.text import span
+from simian_army.core.events.event import Phase
+from simian_army.core.model.entities import Selector
+from simian_army.core.util.errors import ConfigError
+from simian_army.core.util.text import span
 from simian_army.embedded.aws import CloudServer
 from simian_army.engine import hold
 from simian_army.features.gameday.cli.gameday import gameday

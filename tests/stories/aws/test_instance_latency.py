@@ -10,7 +10,7 @@ import pytest
 
 from simian_army.app.build import build_app
 from simian_army.app.context import open_context, read_config
-from simian_army.core.events import Phase
+from simian_army.core.events.event import Phase
 from simian_army.embedded.aws import CloudServer
 from simian_army.embedded.aws_additions.ssm import Ssm
 from simian_army.measuring.exposure import judge_exposure

@@ -4,8 +4,8 @@ from __future__ import annotations
 
 import pytest
 
-from simian_army.core.errors import Forbidden, PlatformError
-from simian_army.core.model import Selector, Target
+from simian_army.core.model.entities import Selector, Target
+from simian_army.core.util.errors import Forbidden, PlatformError
 from simian_army.platforms.aws.cluster_nodes import PROVIDER_ID, ClusterNodes
 from simian_army.platforms.kubernetes.errors import ForbiddenByRbac
 from simian_army.platforms.kubernetes.platform import Kubernetes

@@ -12,8 +12,8 @@ import yaml
 from simian_army.actions.check.identities import check_identities
 from simian_army.app.build import build_app
 from simian_army.app.context import open_context, read_config
-from simian_army.core.errors import ConfigError
-from simian_army.core.values import replace
+from simian_army.core.util.errors import ConfigError
+from simian_army.core.util.values import replace
 from simian_army.embedded.aws import ACCOUNT, REGION
 from simian_army.testing import CloudWorld, LinkWorld
 from tests.platforms.aws.world import quick_botocore

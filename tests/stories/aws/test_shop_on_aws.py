@@ -11,7 +11,7 @@ from pathlib import Path
 import pytest
 
 from simian_army.app.build import App
-from simian_army.core.events import Phase
+from simian_army.core.events.event import Phase
 from simian_army.embedded.aws import CloudServer
 from simian_army.embedded.aws_additions.rds import Rds
 from simian_army.engine import hold

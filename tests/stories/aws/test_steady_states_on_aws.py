@@ -9,7 +9,7 @@ import pytest
 
 from simian_army.cli.once import once
 from simian_army.config import steady_state
-from simian_army.core.clock import SystemClock
+from simian_army.core.util.clock import SystemClock
 from simian_army.embedded.aws import CloudServer
 from simian_army.measuring import sampling
 from simian_army.safety.probes import cloudwatch

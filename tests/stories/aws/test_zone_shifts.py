@@ -14,8 +14,8 @@ from simian_army.app.context import open_context, read_config
 from simian_army.cli.revert import revert
 from simian_army.cli.why import why
 from simian_army.config.gameday import load_gameday
-from simian_army.core.errors import ConfigError
-from simian_army.core.events import Phase
+from simian_army.core.events.event import Phase
+from simian_army.core.util.errors import ConfigError
 from simian_army.embedded.aws import CloudServer
 from simian_army.embedded.aws_additions.auto_scaling import AutoScaling
 from simian_army.engine.check import scene_of

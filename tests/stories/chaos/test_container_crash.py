@@ -6,12 +6,12 @@ from types import SimpleNamespace
 
 import pytest
 
-from simian_army.core import marks
-from simian_army.core.causes import CauseCode
-from simian_army.core.events import Phase
-from simian_army.core.kubernetes.crash_program import ExitCode
-from simian_army.core.values import replace
-from simian_army.core.waivers import Waiver
+from simian_army.core.events.event import Phase
+from simian_army.core.evidence.causes import CauseCode
+from simian_army.core.model import marks
+from simian_army.core.model.kubernetes.crash_program import ExitCode
+from simian_army.core.model.waivers import Waiver
+from simian_army.core.util.values import replace
 from simian_army.engine import early_end, hold, observe, revert
 from simian_army.engine.evidence import group_recovery
 from simian_army.measuring import sampling

@@ -5,7 +5,7 @@ from __future__ import annotations
 import pytest
 
 from simian_army.cli.once import once
-from simian_army.core.events import Phase
+from simian_army.core.events.event import Phase
 from simian_army.features.gameday.cli.gameday import gameday
 from tests.stories.rehearsal import rehearsal
 from tests.stories.shop import CORDON_NODES, EVICT_PODS, Shop, events, monkey, running_agent

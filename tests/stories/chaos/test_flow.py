@@ -7,11 +7,11 @@ from typing import Any
 import pytest
 
 from simian_army.app.build import App
-from simian_army.core.errors import LedgerError, Refused, Unknown
-from simian_army.core.events import Phase
-from simian_army.core.model import Decision, Evidence, Mark
-from simian_army.core.protocols import Scene
-from simian_army.core.values import replace
+from simian_army.core.events.event import Phase
+from simian_army.core.model.entities import Decision, Evidence, Mark
+from simian_army.core.plugins.protocols import Scene
+from simian_army.core.util.errors import LedgerError, Refused, Unknown
+from simian_army.core.util.values import replace
 from simian_army.engine import observe
 from simian_army.engine.model import FiredRun
 from tests.stories.shop import NOON, Shop, denials, events, monkey, phases, result, revert_all, run_monkey

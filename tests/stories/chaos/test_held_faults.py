@@ -7,9 +7,9 @@ from datetime import datetime, timedelta
 import pytest
 
 from simian_army.app.build import App
-from simian_army.core.errors import LedgerError
-from simian_army.core.events import Phase
-from simian_army.core.spare import SPARE_ON
+from simian_army.core.events.event import Phase
+from simian_army.core.model.spared_days import SPARE_ON
+from simian_army.core.util.errors import LedgerError
 from simian_army.engine import hold as engine_hold
 from simian_army.recovery.watchdog import client
 from simian_army.results.record import TIME_IS_OVER

@@ -17,9 +17,9 @@ from simian_army.agent.config_in_force import agent_for_run
 from simian_army.agent.fault_request import FaultRequest
 from simian_army.agent.temporary_monkeys import monkey_for_injection
 from simian_army.app.context import open_context, read_config
-from simian_army.core.events import BY_INJECT, Phase
-from simian_army.core.payloads.faults import IntentData
-from simian_army.core.payloads.fleet import RequestData
+from simian_army.core.events.event import BY_INJECT, Phase
+from simian_army.core.events.payloads.faults import IntentData
+from simian_army.core.events.payloads.fleet import RequestData
 from simian_army.measuring import sampling
 from tests.stories.restricted_user import READ, restricted_to, rule
 from tests.stories.shop import DONE, OPT_IN, REFUSED, agent_if, events, finish, running_agent, when_cordoned, workload

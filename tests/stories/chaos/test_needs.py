@@ -10,9 +10,9 @@ import pytest
 import yaml
 
 from simian_army.app.context import open_context, read_config
-from simian_army.core import marks
-from simian_army.core.events import Phase
-from simian_army.core.plugins import installed
+from simian_army.core.events.event import Phase
+from simian_army.core.model import marks
+from simian_army.core.plugins.discovery import installed
 from simian_army.embedded.kube.request import Request
 from simian_army.engine import observe
 from simian_army.measuring import sampling

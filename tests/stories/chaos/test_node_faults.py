@@ -9,9 +9,9 @@ from typing import Any, NoReturn
 import pytest
 
 from simian_army.app.build import App
-from simian_army.core import marks
-from simian_army.core.errors import PlatformError
-from simian_army.core.events import Phase
+from simian_army.core.events.event import Phase
+from simian_army.core.model import marks
+from simian_army.core.util.errors import PlatformError
 from simian_army.embedded.kube.request import Request
 from simian_army.engine.revert import STUCK_AFTER
 from simian_army.platforms.kubernetes.batch import AT_ONCE

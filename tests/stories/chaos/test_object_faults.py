@@ -14,7 +14,7 @@ from simian_army.app.build import build_app
 from simian_army.app.context import open_context, read_config
 from simian_army.app.monitoring import start_monitoring
 from simian_army.cli import revert as revert_command
-from simian_army.core import marks
+from simian_army.core.model import marks
 from simian_army.monitoring import log
 from tests.monitoring.notifications.receiver import receiver
 from tests.stories.shop import (

@@ -15,9 +15,9 @@ from simian_army.cli.once import once
 from simian_army.cli.revert import revert
 from simian_army.cli.runs import local_progress
 from simian_army.cli.why import why
-from simian_army.core.errors import LedgerError, UsageError
-from simian_army.core.events import Phase
-from simian_army.core.model import Evidence
+from simian_army.core.events.event import Phase
+from simian_army.core.model.entities import Evidence
+from simian_army.core.util.errors import LedgerError, UsageError
 from simian_army.faults.kubernetes.node_cordon import NodeCordon
 from tests.stories.holds import end_holds
 from tests.stories.shop import (

@@ -6,12 +6,12 @@ import pytest
 import yaml
 
 from simian_army.agent.progress import progress_of
-from simian_army.core.events import Phase
-from simian_army.core.model import Fault
-from simian_army.core.payloads.results import OutcomeData
-from simian_army.core.reasons import Code
-from simian_army.core.targets import OWNER
-from simian_army.core.values import replace
+from simian_army.core.events.event import Phase
+from simian_army.core.events.payloads.results import OutcomeData
+from simian_army.core.model.entities import Fault
+from simian_army.core.model.reasons import Code
+from simian_army.core.model.targets import OWNER
+from simian_army.core.util.values import replace
 from simian_army.embedded.kube.request import Request
 from simian_army.engine.check import scene_of
 from simian_army.monitoring.notifications.channel import Notifications, Subscription

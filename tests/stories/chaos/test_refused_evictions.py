@@ -2,8 +2,8 @@
 
 import pytest
 
-from simian_army.core.events import Phase
-from simian_army.core.payloads.results import OutcomeData
+from simian_army.core.events.event import Phase
+from simian_army.core.events.payloads.results import OutcomeData
 from simian_army.results.outcome_explanations import explain_outcome
 from tests.stories.shop import (
     OPT_IN,

@@ -7,7 +7,7 @@ from datetime import timedelta
 import pytest
 
 from simian_army.app.build import App
-from simian_army.core.errors import ConfigError
+from simian_army.core.util.errors import ConfigError
 from simian_army.engine.screen import screen_targets
 from simian_army.forecast.one_run import Forecast
 from simian_army.forecast.simulation import FireList, Simulation

@@ -9,10 +9,10 @@ import pytest
 from simian_army.agent.once_options import with_shorter_hold
 from simian_army.app.context import open_context, read_config
 from simian_army.cli.once import once
-from simian_army.core.approvals import APPROVE
-from simian_army.core.errors import UsageError
-from simian_army.core.events import Phase
-from simian_army.core.payloads.faults import IntentData
+from simian_army.core.events.approvals import APPROVE
+from simian_army.core.events.event import Phase
+from simian_army.core.events.payloads.faults import IntentData
+from simian_army.core.util.errors import UsageError
 from simian_army.faults.kubernetes.node_cordon import NodeCordon
 from tests.stories.shop import CORDON_NODES, DONE, EVICT_PODS, Shop, agent_if, meanwhile, monkey, pending_run
 from tools.cluster.waiting import until

@@ -10,7 +10,7 @@ import pytest
 from simian_army.cli.once import once
 from simian_army.cli.plan import plan
 from simian_army.cli.why import why
-from simian_army.core.events import Phase
+from simian_army.core.events.event import Phase
 from tests.stories.holds import end_holds
 from tests.stories.shop import DONE, Shop, agent_if, events, monkey
 

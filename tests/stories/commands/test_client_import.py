@@ -13,7 +13,7 @@ from pathlib import Path
 import pytest
 
 from simian_army.actions import halt as halt_action
-from simian_army.core.targets import HALT
+from simian_army.core.model.targets import HALT
 from tests.stories.shop import EVICT_PODS, Shop
 from tools.cluster.waiting import until
 from tools.command import run_simian

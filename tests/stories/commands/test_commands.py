@@ -20,8 +20,8 @@ from simian_army.cli.init import init
 from simian_army.cli.once import once
 from simian_army.cli.rbac import rbac
 from simian_army.cli.revert import revert
-from simian_army.core.errors import ConfigError, NoLedger, PluginError, UsageError
-from simian_army.core.events import Phase
+from simian_army.core.events.event import Phase
+from simian_army.core.util.errors import ConfigError, NoLedger, PluginError, UsageError
 from tests.capabilities import needs_full_device
 from tests.stories.shop import (
     CORDON_NODES,

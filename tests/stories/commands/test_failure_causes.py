@@ -7,7 +7,7 @@ from pathlib import Path
 import pytest
 
 from simian_army.cli.common.summary_output import print_observations
-from simian_army.core.causes import CauseCode
+from simian_army.core.evidence.causes import CauseCode
 from simian_army.results import causes
 from simian_army.results.explanation import Explanation
 from tests.stories.large_fleet import LargeFleet, open_large_fleet

@@ -4,10 +4,10 @@ import json
 
 import pytest
 
-from simian_army.core.model import Fault
-from simian_army.core.params import describe_params
-from simian_army.core.plugins import pick
-from simian_army.core.values import replace
+from simian_army.core.model.entities import Fault
+from simian_army.core.model.params import describe_params
+from simian_army.core.plugins.discovery import pick
+from simian_army.core.util.values import replace
 from simian_army.engine.model import CheckedFault
 from simian_army.engine.notes import add_notes
 from simian_army.results.runs import result_of

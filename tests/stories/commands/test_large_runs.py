@@ -4,7 +4,7 @@ from collections.abc import Iterator
 
 import pytest
 
-from simian_army.core.events import Phase
+from simian_army.core.events.event import Phase
 from simian_army.embedded.kube.request import Request
 from simian_army.terminal.runs import print_run
 from tests.stories.large_fleet import RULES, LargeFleet, open_large_fleet

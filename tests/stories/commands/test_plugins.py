@@ -8,10 +8,11 @@ from importlib.metadata import EntryPoint, EntryPoints, entry_points
 import pytest
 
 from simian_army.cli import check
-from simian_army.core import plugins, threads
-from simian_army.core.errors import UsageError
-from simian_army.core.events import Phase
-from simian_army.core.plugins import installed
+from simian_army.core.events.event import Phase
+from simian_army.core.plugins import discovery as plugins
+from simian_army.core.plugins.discovery import installed
+from simian_army.core.util import threads
+from simian_army.core.util.errors import UsageError
 from simian_army.engine.check import scene_of
 from simian_army.engine.decisions.guards import ThirdPartyGuard
 from tests.stories import broken_plugins

@@ -10,8 +10,8 @@ import pytest
 from simian_army.cli import halt as halt_command
 from simian_army.cli.commands import COMMANDS
 from simian_army.cli.common.config_option import FOR_SEVERAL_FLEETS
-from simian_army.core.errors import LedgerError
-from simian_army.core.printed_commands import simian as printed
+from simian_army.core.util.errors import LedgerError
+from simian_army.core.util.printed_commands import simian as printed
 from simian_army.terminal import fleets
 from tests.stories.shop import CORDON_NODES, KEY, run_monkey
 from tools.command import run_simian

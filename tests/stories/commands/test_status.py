@@ -14,7 +14,7 @@ from simian_army.cli.halt import halt
 from simian_army.cli.once import once
 from simian_army.cli.revert import revert
 from simian_army.cli.status import _print_faults, status
-from simian_army.core.events import Phase
+from simian_army.core.events.event import Phase
 from simian_army.features.gameday.cli.gameday import gameday
 from simian_army.recovery.watchdog.state import KnownFault, WatchdogState
 from simian_army.testing.fakes import FakeClock

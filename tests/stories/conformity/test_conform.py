@@ -11,7 +11,7 @@ import fastjsonschema
 import pytest
 
 from simian_army.cli.once import once
-from simian_army.core.events import Phase
+from simian_army.core.events.event import Phase
 from simian_army.report.runs import read_run
 from tests.capabilities import needs_cel
 from tests.report.junit_schema import problems

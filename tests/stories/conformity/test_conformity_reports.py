@@ -8,8 +8,8 @@ import shlex
 import pytest
 
 from simian_army.app.context import open_context, read_config
-from simian_army.core.events import Phase
-from simian_army.core.kubernetes.rules import tolerates
+from simian_army.core.events.event import Phase
+from simian_army.core.model.kubernetes.rules import tolerates
 from tests.console.visitor import visiting
 from tests.monkeys.objects import HOST, UNREACHABLE, Obj, budget, pod, workload
 from tests.stories.rollouts import ROLLOUT_CRD

@@ -6,7 +6,7 @@ import json
 
 import pytest
 
-from simian_army.core.events import Phase
+from simian_army.core.events.event import Phase
 from simian_army.results.runs import result_of
 from tests.stories.shop import EVICT_PODS, Shop, denials, events, run_monkey
 from tools.command import run_simian

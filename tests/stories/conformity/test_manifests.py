@@ -12,8 +12,8 @@ import pytest
 import yaml
 
 from simian_army.config.manifests.reader import read_manifests
-from simian_army.core.model import Finding, Selector
-from simian_army.core.targets import LINES
+from simian_army.core.model.entities import Finding, Selector
+from simian_army.core.model.targets import LINES
 from simian_army.engine.conformity.findings import check_manifests
 from simian_army.monkeys.conformity import ConformityMonkey
 from simian_army.platforms.kubernetes.discovery import Catalog

@@ -10,10 +10,10 @@ from simian_army.agent.temporary_monkeys import monkey_for_request
 from simian_army.app.coverage import read_coverage
 from simian_army.cli.halt import halt
 from simian_army.config.gameday import load_gameday
-from simian_army.core.errors import ConfigError
-from simian_army.core.events import Phase
-from simian_army.core.payloads.game_days import StepEndData
-from simian_army.core.payloads.results import OutcomeData
+from simian_army.core.events.event import Phase
+from simian_army.core.events.payloads.game_days import StepEndData
+from simian_army.core.events.payloads.results import OutcomeData
+from simian_army.core.util.errors import ConfigError
 from simian_army.embedded.aws import CloudServer
 from simian_army.engine.active_faults import ActiveFaults
 from simian_army.features.gameday.build import known_names

@@ -6,8 +6,8 @@ from itertools import count
 
 import pytest
 
-from simian_army.core import ledger_outage
-from simian_army.core.errors import LedgerError
+from simian_army.core.events import ledger_outage
+from simian_army.core.util.errors import LedgerError
 from simian_army.features.gameday.follower import Follower
 from simian_army.features.gameday.running_steps import RunningSteps
 from simian_army.ledger.database import Database

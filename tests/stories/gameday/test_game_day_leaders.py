@@ -17,7 +17,7 @@ from simian_army.agent.leader.file import FileLeaseStore
 from simian_army.app.context import Context, open_context, read_config
 from simian_army.app.day_locks import DayLocks
 from simian_army.config.gameday import load_gameday
-from simian_army.core.errors import LedgerError, Refused, UsageError
+from simian_army.core.util.errors import LedgerError, Refused, UsageError
 from simian_army.features.gameday.build import known_names
 from simian_army.features.gameday.cli.gameday import gameday
 from simian_army.features.gameday.control import OrderRequest, give_order

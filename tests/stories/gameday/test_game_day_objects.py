@@ -12,9 +12,9 @@ from simian_army.app.build import App
 from simian_army.cli.common.feature_tasks import feature_tasks
 from simian_army.cli.halt import halt
 from simian_army.cli.resume import resume
-from simian_army.core.errors import LedgerError
-from simian_army.core.events import Phase
-from simian_army.core.model import Evidence, Fault, Mark
+from simian_army.core.events.event import Phase
+from simian_army.core.model.entities import Evidence, Fault, Mark
+from simian_army.core.util.errors import LedgerError
 from simian_army.embedded.kube.request import Request
 from simian_army.features.gameday.control import OrderRequest, give_order
 from simian_army.features.gameday.log import GameDayLog

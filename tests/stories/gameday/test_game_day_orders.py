@@ -9,7 +9,7 @@ from datetime import timedelta
 
 import pytest
 
-from simian_army.core.errors import Refused, UsageError
+from simian_army.core.util.errors import Refused, UsageError
 from simian_army.features.gameday.cli.gameday import gameday
 from simian_army.features.gameday.control import offers, state_text
 from simian_army.measuring import sampling

@@ -7,9 +7,9 @@ import threading
 import pytest
 
 from simian_army.actions.revert import revert_faults
-from simian_army.core.events import Phase
-from simian_army.core.severity import BAD
-from simian_army.core.values import replace
+from simian_army.core.events.event import Phase
+from simian_army.core.events.severity import BAD
+from simian_army.core.util.values import replace
 from simian_army.features.gameday.report import read_report
 from simian_army.features.resilience.report.formats import write
 from simian_army.measuring import sampling

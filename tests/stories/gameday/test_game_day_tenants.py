@@ -12,11 +12,11 @@ import pytest
 from simian_army.app.build import App
 from simian_army.app.context import read_config
 from simian_army.app.guard_tables import GUARD_TEXTS
-from simian_army.core.approvals import APPROVE
-from simian_army.core.errors import ConfigError
-from simian_army.core.events import Phase
-from simian_army.core.model import Selector
-from simian_army.core.values import replace
+from simian_army.core.events.approvals import APPROVE
+from simian_army.core.events.event import Phase
+from simian_army.core.model.entities import Selector
+from simian_army.core.util.errors import ConfigError
+from simian_army.core.util.values import replace
 from simian_army.engine.early_end import objection_to
 from simian_army.faults.kubernetes.scale_down import ScaleDown
 from tests.stories.game_day_objects import (

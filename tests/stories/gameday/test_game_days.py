@@ -17,9 +17,9 @@ import pytest
 from simian_army.app.context import actor, read_config
 from simian_army.cli.revert import revert
 from simian_army.config.gameday import load_gameday
-from simian_army.core.errors import ConfigError, UsageError
-from simian_army.core.events import Phase
-from simian_army.core.protocols import ConfiguredMonkey
+from simian_army.core.events.event import Phase
+from simian_army.core.plugins.protocols import ConfiguredMonkey
+from simian_army.core.util.errors import ConfigError, UsageError
 from simian_army.features.gameday.build import known_names
 from simian_army.features.gameday.cli.gameday import gameday
 from simian_army.features.gameday.log import GameDayLog

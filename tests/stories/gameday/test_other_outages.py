@@ -6,7 +6,7 @@ from datetime import timedelta
 import pytest
 
 from simian_army.app.context import open_context, read_config
-from simian_army.core.events import Phase
+from simian_army.core.events.event import Phase
 from simian_army.engine.evidence.pod_watch import PodWatch
 from simian_army.features.gameday.monitor import SteadyStateMonitor
 from simian_army.features.gameday.running_steps import DAY, RunningSteps

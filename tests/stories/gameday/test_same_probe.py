@@ -11,8 +11,8 @@ from itertools import product
 import pytest
 
 from simian_army.app.context import open_context, read_config
-from simian_army.core.errors import LedgerError
-from simian_army.core.events import ENDS, Phase
+from simian_army.core.events.event import ENDS, Phase
+from simian_army.core.util.errors import LedgerError
 from simian_army.engine.engine import Engine
 from simian_army.engine.hold import FaultHolder
 from simian_army.faults.kubernetes.latency import service_latency

@@ -8,7 +8,7 @@ import shlex
 
 import pytest
 
-from simian_army.core.events import Phase
+from simian_army.core.events.event import Phase
 from tests.stories.game_days import steps
 from tests.stories.rollouts import HealthPage
 from tests.stories.shop import ALWAYS_BLACKOUT, OPT_IN, Shop, disruption_budget, events, monkey, workload

@@ -17,12 +17,12 @@ from simian_army.agent.fault_request import FaultRequest
 from simian_army.app.build import App
 from simian_army.cli.once import once
 from simian_army.cli.status import status
-from simian_army.core.approvals import APPROVE, approval_key
-from simian_army.core.errors import LedgerError, UsageError
-from simian_army.core.events import AuditEvent, Phase
-from simian_army.core.model import Fault
-from simian_army.core.payloads.fleet import HaltData
-from simian_army.core.targets import HALT
+from simian_army.core.events.approvals import APPROVE, approval_key
+from simian_army.core.events.event import AuditEvent, Phase
+from simian_army.core.events.payloads.fleet import HaltData
+from simian_army.core.model.entities import Fault
+from simian_army.core.model.targets import HALT
+from simian_army.core.util.errors import LedgerError, UsageError
 from simian_army.results.game_days import halted_scopes
 from simian_army.results.record import read_record
 from simian_army.safety.halts.file import FileSource

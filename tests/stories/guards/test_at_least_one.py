@@ -4,7 +4,7 @@ import json
 
 import pytest
 
-from simian_army.core.fixes import AT_LEAST_ONE
+from simian_army.core.model.fixes import AT_LEAST_ONE
 from tests.faults.routes import definition
 from tests.stories.failures import simian
 from tests.stories.shop import OPT_IN, denials, disruption_budget, monkey, result, run_monkey, skip_time, workload

@@ -10,10 +10,10 @@ from simian_army.agent.fault_request import FaultRequest
 from simian_army.agent.game_day_steps import Step, step_of
 from simian_army.agent.temporary_monkeys import monkey_for_injection, monkey_for_step
 from simian_army.app.context import read_config
-from simian_army.core.errors import ConfigError
-from simian_army.core.events import Phase
-from simian_army.core.payloads.faults import IntentData
-from simian_army.core.values import replace
+from simian_army.core.events.event import Phase
+from simian_army.core.events.payloads.faults import IntentData
+from simian_army.core.util.errors import ConfigError
+from simian_army.core.util.values import replace
 from simian_army.engine.early_end import objection_to
 from tests.stories.game_days import GameDays
 from tests.stories.shop import DONE, REFUSED, agent_if, approved_meanwhile, denials, events, monkey, revert_all

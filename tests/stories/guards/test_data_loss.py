@@ -6,7 +6,7 @@ import shlex
 
 import pytest
 
-from simian_army.core.kubernetes.data_loss import ERASED_VOLUMES
+from simian_army.core.model.kubernetes.data_loss import ERASED_VOLUMES
 from simian_army.platforms.kubernetes.facts import facts_of
 from tests.stories.shop import DONE, OPT_IN, REFUSED, Json, Shop, denials, monkey, run_monkey, workload
 from tools.command import run_simian

@@ -7,9 +7,9 @@ import re
 import pytest
 
 from simian_army.app.guard_tables import GUARD_OPTIONS
-from simian_army.core.model import Fault, Target
-from simian_army.core.params import find_problems
-from simian_army.core.ports.toxiproxy import PARAMS, toxics_from_params
+from simian_army.core.model.entities import Fault, Target
+from simian_army.core.model.params import find_problems
+from simian_army.core.plugins.ports.toxiproxy import PARAMS, toxics_from_params
 from simian_army.faults.kubernetes.common.evictions import GRACE
 from tests.stories.shop import ALWAYS_BLACKOUT, EVICT_PODS, OPT_IN, monkey, workload
 from tools.command import run_simian

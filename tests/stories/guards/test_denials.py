@@ -5,8 +5,8 @@ from __future__ import annotations
 import pytest
 
 from simian_army.cli.once import once
-from simian_army.core.events import Phase
-from simian_army.core.payloads.runs import SummaryData
+from simian_army.core.events.event import Phase
+from simian_army.core.events.payloads.runs import SummaryData
 from simian_army.report import markdown
 from simian_army.report.runs import read_run
 from simian_army.results.denials import refusals

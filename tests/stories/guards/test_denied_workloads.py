@@ -4,8 +4,8 @@ import json
 
 import pytest
 
-from simian_army.core.events import Phase
-from simian_army.core.payloads.runs import SummaryData
+from simian_army.core.events.event import Phase
+from simian_army.core.events.payloads.runs import SummaryData
 from tests.stories.shop import agent_if, events, monkey, run_monkey
 from tools.command import run_simian
 

@@ -7,10 +7,10 @@ from simian_army.agent.fault_request import FaultRequest
 from simian_army.app.context import read_config
 from simian_army.config.load import load_for_revert
 from simian_army.config.plugin_checks import check_use, likely_typos
-from simian_army.core.errors import ConfigError, UsageError
-from simian_army.core.model import Fault
-from simian_army.core.params import read_params
-from simian_army.core.plugins import pick
+from simian_army.core.model.entities import Fault
+from simian_army.core.model.params import read_params
+from simian_army.core.plugins.discovery import pick
+from simian_army.core.util.errors import ConfigError, UsageError
 from tests.safety.scenes import pod
 from tests.stories.game_days import GameDays
 from tests.stories.shop import EVICT_PODS, monkey

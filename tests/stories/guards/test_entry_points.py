@@ -11,9 +11,9 @@ from simian_army.agent.fault_request import FaultRequest
 from simian_army.agent.temporary_monkeys import monkey_for_injection, monkey_for_request
 from simian_army.app.context import open_context, read_config
 from simian_army.config.gameday import load_gameday
-from simian_army.core.events import BY_INJECT, Phase
-from simian_army.core.measure_options import MeasureOptions
-from simian_army.core.model import Fault
+from simian_army.core.events.event import BY_INJECT, Phase
+from simian_army.core.model.entities import Fault
+from simian_army.core.model.measure_options import MeasureOptions
 from simian_army.features.gameday.build import known_names
 from simian_army.results.denials import refusals
 from simian_army.results.record import read_record

@@ -11,9 +11,9 @@ import pytest
 
 from simian_army.app.build import build_app
 from simian_army.app.context import open_context, read_config
-from simian_army.core.errors import ConfigError, PlatformError
-from simian_army.core.events import Phase
-from simian_army.core.spare import SPARE_ON
+from simian_army.core.events.event import Phase
+from simian_army.core.model.spared_days import SPARE_ON
+from simian_army.core.util.errors import ConfigError, PlatformError
 from simian_army.engine.hold import FaultHolder
 from tests.stories.shop import (
     ALWAYS_BLACKOUT,

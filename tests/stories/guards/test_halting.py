@@ -13,8 +13,8 @@ from simian_army.app.agent import build_agent
 from simian_army.app.context import read_config
 from simian_army.cli import check, halt, plan, resume, status
 from simian_army.cli.once import once
-from simian_army.core.errors import ConfigError, LedgerError, UsageError
-from simian_army.core.events import Phase
+from simian_army.core.events.event import Phase
+from simian_army.core.util.errors import ConfigError, LedgerError, UsageError
 from simian_army.safety.halts.sources import NO_REASON
 from tests.stories.shop import CORDON_NODES, EVICT_PODS, Shop, denials, events, run_monkey
 from tools.cluster.waiting import until

@@ -8,9 +8,9 @@ import pytest
 
 from simian_army import Fault, Refused, Selector
 from simian_army.app.build import App
-from simian_army.core.events import Phase
-from simian_army.core.model import Decision
-from simian_army.core.values import replace
+from simian_army.core.events.event import Phase
+from simian_army.core.model.entities import Decision
+from simian_army.core.util.values import replace
 from simian_army.engine.check import check_fault
 from simian_army.engine.record import recheck_limits
 from simian_army.engine.screen import combined_denial

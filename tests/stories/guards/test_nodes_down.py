@@ -4,8 +4,8 @@ from contextlib import contextmanager, nullcontext
 
 import pytest
 
-from simian_army.core.events import Phase
-from simian_army.core.reasons import Code
+from simian_army.core.events.event import Phase
+from simian_army.core.model.reasons import Code
 from tests.stories.failures import simian
 from tests.stories.shop import OPT_IN, denials, events, monkey, open_shop, run_monkey, skip_time, workload
 from tools.cluster.waiting import until

@@ -9,7 +9,7 @@ import pytest
 from simian_army.cli.check import check
 from simian_army.cli.once import once
 from simian_army.cli.why import why
-from simian_army.core.targets import OWNER
+from simian_army.core.model.targets import OWNER
 from tests.monitoring.notifications.receiver import Receiver, receiver
 from tests.stories.shop import CORDON_NODES, EVICT_PODS, FAILED, Shop, disruption_budget, run_monkey
 

@@ -6,8 +6,8 @@ import pytest
 
 from simian_army.actions import halt as halt_action
 from simian_army.app import halt_sources
-from simian_army.core.errors import LedgerError
-from simian_army.core.events import Phase
+from simian_army.core.events.event import Phase
+from simian_army.core.util.errors import LedgerError
 from tests.console.visitor import visiting
 from tests.stories.shop import EVICT_PODS, denials, events, run_monkey
 from tools.cluster.waiting import until

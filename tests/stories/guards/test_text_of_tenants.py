@@ -9,9 +9,9 @@ import pytest
 
 from simian_army.cli.conform import conform
 from simian_army.cli.why import why
-from simian_army.core.model import Selector
-from simian_army.core.targets import annotation_key
-from simian_army.core.text import MAX_LENGTH, MAX_NAME
+from simian_army.core.model.entities import Selector
+from simian_army.core.model.targets import annotation_key
+from simian_army.core.util.text import MAX_LENGTH, MAX_NAME
 from tests.stories.shop import OPT_OUT, Json, Shop, denials, monkey, run_monkey
 
 HUGE = 200_000

@@ -12,13 +12,13 @@ from simian_army.app.blackouts import blackout_guard, is_blackout
 from simian_army.app.build import App
 from simian_army.app.context import open_context, read_config
 from simian_army.cli.once import once
-from simian_army.core.errors import UsageError
-from simian_army.core.events import AuditEvent, Phase
-from simian_army.core.payloads.base import EventData
-from simian_army.core.payloads.fleet import RequestData
-from simian_army.core.payloads.runs import SkipData
-from simian_army.core.values import replace
-from simian_army.core.waivers import Waiver, waiving
+from simian_army.core.events.event import AuditEvent, Phase
+from simian_army.core.events.payloads.base import EventData
+from simian_army.core.events.payloads.fleet import RequestData
+from simian_army.core.events.payloads.runs import SkipData
+from simian_army.core.model.waivers import Waiver, waiving
+from simian_army.core.util.errors import UsageError
+from simian_army.core.util.values import replace
 from simian_army.engine.early_end import objection_to
 from simian_army.engine.model import FiredRun
 from simian_army.monitoring.notifications.message import notice_of

@@ -12,10 +12,10 @@ from pathlib import Path
 import pytest
 
 from simian_army.cli.why import why
-from simian_army.core.errors import PlatformError, UsageError
-from simian_army.core.events import Phase
-from simian_army.core.model import Decision, Fault, Fix, Selector, Target
-from simian_army.core.printed_commands import EMBEDDED, Destination, set_destination, simian
+from simian_army.core.events.event import Phase
+from simian_army.core.model.entities import Decision, Fault, Fix, Selector, Target
+from simian_army.core.util.errors import PlatformError, UsageError
+from simian_army.core.util.printed_commands import EMBEDDED, Destination, set_destination, simian
 from simian_army.engine.decisions.advice import CommandBuilder, changes, never
 from simian_army.faults.kubernetes.scale_down import ScaleDown
 from simian_army.terminal.output import remedy

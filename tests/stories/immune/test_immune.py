@@ -12,9 +12,9 @@ from simian_army.app.agent import build_agent
 from simian_army.app.build import App
 from simian_army.cli.common.feature_tasks import feature_tasks
 from simian_army.cli.halt import halt
-from simian_army.core.events import Phase
-from simian_army.core.payloads.base import EventData
-from simian_army.core.targets import OWNER
+from simian_army.core.events.event import Phase
+from simian_army.core.events.payloads.base import EventData
+from simian_army.core.model.targets import OWNER
 from simian_army.extensions.resilience.runs import ResilienceExtension
 from simian_army.features.immune.system import ImmuneSystem
 from simian_army.report.runs import read_run

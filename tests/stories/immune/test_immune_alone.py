@@ -10,8 +10,8 @@ import pytest
 
 from simian_army.cli.check import check
 from simian_army.cli.status import status
-from simian_army.core.errors import PlatformError
-from simian_army.core.events import Phase
+from simian_army.core.events.event import Phase
+from simian_army.core.util.errors import PlatformError
 from simian_army.embedded.kube.controllers import manager
 from simian_army.engine.conformity.history import read_faults
 from simian_army.monitoring.notifications.message import notice_of

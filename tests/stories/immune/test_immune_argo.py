@@ -5,7 +5,7 @@ from __future__ import annotations
 import pytest
 
 from simian_army.cli.check import check
-from simian_army.core.events import Phase
+from simian_army.core.events.event import Phase
 from simian_army.features.immune import argo
 from tests.stories.rollouts import OPTED_IN, ROLLOUT_CRD, HealthPage, break_page, leading, outcomes, rounds
 from tests.stories.shop import Json, Shop, events, skip_time, workload

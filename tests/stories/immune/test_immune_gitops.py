@@ -12,7 +12,7 @@ from pathlib import Path
 
 import pytest
 
-from simian_army.core.events import Phase
+from simian_army.core.events.event import Phase
 from simian_army.embedded.kube.controllers import manager
 from simian_army.features.immune import hook
 from simian_army.monitoring.notifications.message import notice_of

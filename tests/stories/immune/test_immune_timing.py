@@ -5,7 +5,7 @@ from __future__ import annotations
 import pytest
 
 from simian_army.app.build import App
-from simian_army.core.events import Phase
+from simian_army.core.events.event import Phase
 from simian_army.embedded.kube.controllers import manager
 from simian_army.embedded.kube.request import Request
 from simian_army.monitoring.metrics import Metrics

@@ -4,10 +4,10 @@ import json
 
 import pytest
 
-from simian_army.core.events import Phase, Run
-from simian_army.core.model import Fault, Selector
-from simian_army.core.payloads.results import ResilienceData
-from simian_army.core.resilience.model import ResilienceReport, ResilienceTest
+from simian_army.core.events.event import Phase, Run
+from simian_army.core.events.payloads.results import ResilienceData
+from simian_army.core.model.entities import Fault, Selector
+from simian_army.core.model.resilience.model import ResilienceReport, ResilienceTest
 from simian_army.engine.check import scene_of
 from simian_army.extensions.restarts.plan import plan_restarts
 from tests.console.visitor import visiting

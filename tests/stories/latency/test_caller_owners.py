@@ -6,12 +6,12 @@ from datetime import timedelta
 
 import pytest
 
-from simian_army.core.events import Phase
-from simian_army.core.model import Fault, Selector
-from simian_army.core.payloads.faults import EndData, IntentData
-from simian_army.core.spare import SPARE_ON
-from simian_army.core.targets import OWNER
-from simian_army.core.values import replace
+from simian_army.core.events.event import Phase
+from simian_army.core.events.payloads.faults import EndData, IntentData
+from simian_army.core.model.entities import Fault, Selector
+from simian_army.core.model.spared_days import SPARE_ON
+from simian_army.core.model.targets import OWNER
+from simian_army.core.util.values import replace
 from simian_army.embedded.kube.request import Request
 from simian_army.engine.check import check_fault
 from simian_army.forecast.why import why_report

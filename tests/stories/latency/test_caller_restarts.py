@@ -14,14 +14,14 @@ from simian_army.agent.temporary_monkeys import monkey_for_request
 from simian_army.app.context import read_config
 from simian_army.app.coverage import read_coverage
 from simian_army.cli.why import why
-from simian_army.core.errors import ConfigError
-from simian_army.core.events import Phase
-from simian_army.core.kubernetes.pods import Preemption
-from simian_army.core.measure_options import MeasureOptions
-from simian_army.core.payloads.faults import IntentData
-from simian_army.core.proxy_faults import Errors
-from simian_army.core.values import replace
-from simian_army.core.waivers import Waiver
+from simian_army.core.events.event import Phase
+from simian_army.core.events.payloads.faults import IntentData
+from simian_army.core.model.kubernetes.pods import Preemption
+from simian_army.core.model.measure_options import MeasureOptions
+from simian_army.core.model.proxy_faults import Errors
+from simian_army.core.model.waivers import Waiver
+from simian_army.core.util.errors import ConfigError
+from simian_army.core.util.values import replace
 from simian_army.platforms.kubernetes.pod_feeds import PodFeeds
 from simian_army.results.record import read_record
 from simian_army.results.summary_codes import CALLER_PASSED, NOT_EXPOSED

@@ -5,10 +5,10 @@ import pytest
 from simian_army.actions.analyse import blocking_faults
 from simian_army.app.coverage import read_coverage
 from simian_army.console.attribution import has_lasting_harm
-from simian_army.core.events import Phase, Run
-from simian_army.core.payloads.results import ResilienceData
-from simian_army.core.reasons import Code
-from simian_army.core.resilience.model import ResilienceReport, ResilienceTest
+from simian_army.core.events.event import Phase, Run
+from simian_army.core.events.payloads.results import ResilienceData
+from simian_army.core.model.reasons import Code
+from simian_army.core.model.resilience.model import ResilienceReport, ResilienceTest
 from simian_army.measuring import run_measurements
 from simian_army.report.coverage import cell_text, rows
 from simian_army.results.outcome_explanations import ENDED_EARLY, explain_block

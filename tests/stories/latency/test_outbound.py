@@ -6,9 +6,9 @@ from types import SimpleNamespace
 import pytest
 
 from simian_army.agent.retest import plan_retest
-from simian_army.core.causes import CauseCode
-from simian_army.core.events import Phase
-from simian_army.core.payloads.results import OutcomeData
+from simian_army.core.events.event import Phase
+from simian_army.core.events.payloads.results import OutcomeData
+from simian_army.core.evidence.causes import CauseCode
 from simian_army.embedded.kube.request import Request
 from simian_army.engine import extension, observe
 from simian_army.injector.messages import InjectorStatus

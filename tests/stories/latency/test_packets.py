@@ -6,12 +6,12 @@ from types import SimpleNamespace
 
 import pytest
 
-from simian_army.core.events import Phase
-from simian_army.core.model import Evidence
-from simian_army.core.payloads.results import OutcomeData
-from simian_army.core.reasons import Code
-from simian_army.core.values import replace
-from simian_army.core.waivers import Waiver
+from simian_army.core.events.event import Phase
+from simian_army.core.events.payloads.results import OutcomeData
+from simian_army.core.model.entities import Evidence
+from simian_army.core.model.reasons import Code
+from simian_army.core.model.waivers import Waiver
+from simian_army.core.util.values import replace
 from simian_army.embedded.kube.request import Request
 from simian_army.engine import extension, observe
 from simian_army.injector.messages import InjectorStatus

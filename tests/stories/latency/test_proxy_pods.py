@@ -6,9 +6,9 @@ import pytest
 
 from simian_army.app.coverage import read_coverage
 from simian_army.cli.why import why
-from simian_army.core.events import Phase
-from simian_army.core.payloads.faults import EndData
-from simian_army.core.reasons import Code
+from simian_army.core.events.event import Phase
+from simian_army.core.events.payloads.faults import EndData
+from simian_army.core.model.reasons import Code
 from tests.faults.services import policy
 from tests.stories.pooled_caller import configure, inject, pooled_caller, verdict_of, wait_for_delay
 from tests.stories.shop import denials, events, revert_all, run_monkey, workload

@@ -5,9 +5,9 @@ import json
 import pytest
 
 from simian_army.cli.why import why
-from simian_army.core.approvals import APPROVE
-from simian_army.core.events import Phase
-from simian_army.core.payloads.faults import RestartData
+from simian_army.core.events.approvals import APPROVE
+from simian_army.core.events.event import Phase
+from simian_army.core.events.payloads.faults import RestartData
 from simian_army.monitoring.notifications.message import notice_of
 from tests.stories.game_days import GameDays
 from tests.stories.pooled_caller import (

@@ -2,11 +2,11 @@
 
 import pytest
 
-from simian_army.core.events import Phase
-from simian_army.core.payloads.faults import RestartData
-from simian_army.core.payloads.results import OutcomeData
-from simian_army.core.reasons import NO_REASON, Code, Reason
-from simian_army.core.restart_problems import Symptom
+from simian_army.core.events.event import Phase
+from simian_army.core.events.payloads.faults import RestartData
+from simian_army.core.events.payloads.results import OutcomeData
+from simian_army.core.evidence.restart_problems import Symptom
+from simian_army.core.model.reasons import NO_REASON, Code, Reason
 from simian_army.extensions.restarts import state as restart_state
 from simian_army.faults.kubernetes.latency.base import ProxyFault
 from simian_army.measuring import run_measurements

@@ -4,8 +4,8 @@ import json
 
 import pytest
 
-from simian_army.core.model import Selector
-from simian_army.core.reasons import Code
+from simian_army.core.model.entities import Selector
+from simian_army.core.model.reasons import Code
 from simian_army.platforms.kubernetes.callers import CallerSearch
 from simian_army.platforms.kubernetes.service_address import find_address
 from simian_army.platforms.kubernetes.service_backends import read_endpoints

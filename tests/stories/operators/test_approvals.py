@@ -10,12 +10,12 @@ import pytest
 from simian_army.agent.client import AgentClient
 from simian_army.agent.game_day_steps import GameDayPlan, Step
 from simian_army.app.context import read_config
-from simian_army.core.approvals import APPROVE, PendingApproval
-from simian_army.core.errors import ConfigError, Refused
-from simian_army.core.events import Phase
-from simian_army.core.payloads.fleet import RequestData
-from simian_army.core.payloads.game_days import OrderData
-from simian_army.core.values import replace
+from simian_army.core.events.approvals import APPROVE, PendingApproval
+from simian_army.core.events.event import Phase
+from simian_army.core.events.payloads.fleet import RequestData
+from simian_army.core.events.payloads.game_days import OrderData
+from simian_army.core.util.errors import ConfigError, Refused
+from simian_army.core.util.values import replace
 from simian_army.engine.find import find_targets
 from simian_army.features.gameday.log import GameDayLog
 from simian_army.features.gameday.objects.days import monkey_in

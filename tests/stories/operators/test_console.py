@@ -12,8 +12,8 @@ from simian_army.app.context import open_context, read_config
 from simian_army.console import now
 from simian_army.console.model import Action, Answer
 from simian_army.console.tickets import LIFETIME, issue_ticket
-from simian_army.core.events import BY_INJECT, Phase
-from simian_army.core.model import Fault
+from simian_army.core.events.event import BY_INJECT, Phase
+from simian_army.core.model.entities import Fault
 from tests.console.visitor import visiting
 from tests.stories.failures import find_targets, record_failure
 from tests.stories.operators.fleet import policy, restrict

@@ -9,9 +9,9 @@ import pytest
 
 from simian_army.actions.check.by_hand import bypassed_limits
 from simian_army.app.context import read_config, read_config_for_revert
-from simian_army.core.errors import ConfigError, Refused
-from simian_army.core.events import BY_INJECT
-from simian_army.core.model import Fault
+from simian_army.core.events.event import BY_INJECT
+from simian_army.core.model.entities import Fault
+from simian_army.core.util.errors import ConfigError, Refused
 from simian_army.platforms.kubernetes.operator_policy import find_policy_problem
 from simian_army.platforms.kubernetes.platform import NO_EXEC
 from tests.console.visitor import visiting

@@ -16,9 +16,9 @@ from simian_army.cli.once import once
 from simian_army.cli.run import run
 from simian_army.cli.status import status
 from simian_army.config.gameday import load_gameday
-from simian_army.core.errors import ConfigError, NotLeader, UsageError
-from simian_army.core.events import Phase
-from simian_army.core.values import replace
+from simian_army.core.events.event import Phase
+from simian_army.core.util.errors import ConfigError, NotLeader, UsageError
+from simian_army.core.util.values import replace
 from simian_army.features.gameday.build import known_names
 from simian_army.features.gameday.log import GameDayLog
 from tests.stories.shop import CORDON_NODES, DONE, EVICT_PODS, Shop, events, phases, revert_all, run_monkey

@@ -15,12 +15,12 @@ from simian_army.actions.lead_fleet import leading
 from simian_army.agent.client import AgentClient
 from simian_army.app.build import App
 from simian_army.cli import revert as revert_command
-from simian_army.core import marks
-from simian_army.core.errors import UsageError
-from simian_army.core.events import Phase
-from simian_army.core.model import Fault, Target
-from simian_army.core.payloads.fleet import RequestData
-from simian_army.core.values import replace
+from simian_army.core.events.event import Phase
+from simian_army.core.events.payloads.fleet import RequestData
+from simian_army.core.model import marks
+from simian_army.core.model.entities import Fault, Target
+from simian_army.core.util.errors import UsageError
+from simian_army.core.util.values import replace
 from simian_army.engine.due_after import OPTED_IN, OPTED_OUT
 from tests.marks import signed
 from tests.stories.shop import (

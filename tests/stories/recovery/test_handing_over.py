@@ -21,8 +21,8 @@ from simian_army.cli.revert import revert
 from simian_army.cli.status import status
 from simian_army.cli.why import why
 from simian_army.config.compared_settings import compared_settings
-from simian_army.core.errors import AgentGone, UsageError
-from simian_army.core.events import Phase
+from simian_army.core.events.event import Phase
+from simian_army.core.util.errors import AgentGone, UsageError
 from simian_army.features.gameday.cli.gameday import gameday
 from tests.stories.rehearsal import rehearsal
 from tests.stories.shop import (

@@ -13,9 +13,9 @@ import pytest
 from simian_army.app.context import read_config
 from simian_army.app.without_ledger import open_uninstaller
 from simian_army.cli.revert import revert
-from simian_army.core import marks
-from simian_army.core.errors import ConfigError, PlatformError
-from simian_army.core.values import replace
+from simian_army.core.model import marks
+from simian_army.core.util.errors import ConfigError, PlatformError
+from simian_army.core.util.values import replace
 from simian_army.embedded.kube.request import Request
 from simian_army.faults.kubernetes.secret_fault.secret_backup import FLEET_LABEL, RUN_LABEL, SOURCE_ANNOTATION
 from simian_army.platforms.kubernetes.own_objects import OwnObjects

@@ -6,9 +6,9 @@ import shlex
 import pytest
 
 from simian_army.cli.status import status
-from simian_army.core import marks
-from simian_army.core.events import Phase
-from simian_army.core.reasons import Code, Reason, read_reason
+from simian_army.core.events.event import Phase
+from simian_army.core.model import marks
+from simian_army.core.model.reasons import Code, Reason, read_reason
 from simian_army.engine.revert import HEAD_START, STUCK_AFTER
 from tests.stories.shop import (
     CORDON_NODES,

@@ -11,9 +11,9 @@ import pytest
 from simian_army.actions.check.shared_ledger import check_shared_ledger
 from simian_army.app.context import open_context, read_config
 from simian_army.app.watchdog_process import run_watchdog
-from simian_army.core.events import Phase
-from simian_army.core.payloads.base import EventData
-from simian_army.core.reasons import Code, read_reason
+from simian_army.core.events.event import Phase
+from simian_army.core.events.payloads.base import EventData
+from simian_army.core.model.reasons import Code, read_reason
 from simian_army.embedded.kube import server
 from simian_army.embedded.kube.request import Request
 from simian_army.engine import record, revert

@@ -7,7 +7,7 @@ from contextlib import closing
 import pytest
 
 from simian_army.app.context import open_context, read_config
-from simian_army.core.events import Phase
+from simian_army.core.events.event import Phase
 from tests.stories.shop import DONE, REFUSED, events, running_agent
 from tools.cluster.waiting import BUSY, until
 from tools.command import run_simian

@@ -9,8 +9,8 @@ import pytest
 from simian_army.actions.halt import halt_fleet
 from simian_army.actions.revert import revert_faults
 from simian_army.app.build import App
-from simian_army.core.events import Phase
-from simian_army.core.model import Evidence
+from simian_army.core.events.event import Phase
+from simian_army.core.model.entities import Evidence
 from simian_army.engine import observe
 from simian_army.features.gameday import executors
 from tests.stories.game_day_objects import EVICT, HOLD, SCALE_DOWN, Team, wait_until_held, web_replicas

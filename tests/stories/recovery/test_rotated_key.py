@@ -5,7 +5,7 @@ from datetime import timedelta
 import pytest
 
 from simian_army.agent import config_in_force
-from simian_army.core.events import Phase
+from simian_army.core.events.event import Phase
 from tests.stories.shop import CORDON_NODES, DONE, EVICT_PODS, KEY, REFUSED, events, run_monkey, running_agent
 from tools.command import run_simian
 

@@ -8,8 +8,8 @@ import pytest
 
 from simian_army.app.context import actor
 from simian_army.cli import revert as revert_command
-from simian_army.core.errors import Refused, UsageError
-from simian_army.core.events import Phase
+from simian_army.core.events.event import Phase
+from simian_army.core.util.errors import Refused, UsageError
 from simian_army.embedded.kube.store import Key
 from tests.stories.failures import stuck_cordon
 from tests.stories.shop import (

@@ -17,8 +17,8 @@ from typing import Any
 import pytest
 
 from simian_army.app.context import open_context, read_config
-from simian_army.core.events import AuditEvent, Phase
-from simian_army.core.versions import PROTOCOL
+from simian_army.core.events.event import AuditEvent, Phase
+from simian_army.core.model.protocol_version import PROTOCOL
 from simian_army.embedded.kube.store import Key
 from simian_army.embedded.toxiproxy.server import ToxiServer
 from tests.stories.shop import CORDON_NODES, Shop

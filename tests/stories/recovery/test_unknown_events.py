@@ -2,8 +2,8 @@
 
 import pytest
 
-from simian_army.core.events import Phase
-from simian_army.core.values import replace
+from simian_army.core.events.event import Phase
+from simian_army.core.util.values import replace
 from tests.stories.shop import CORDON_NODES, EVICT_PODS, run_monkey
 from tools.command import run_simian
 

@@ -4,8 +4,8 @@ from datetime import UTC, datetime
 
 import pytest
 
-from simian_army.core import marks
-from simian_army.core.model import Mark
+from simian_army.core.model import marks
+from simian_army.core.model.entities import Mark
 from tests.stories.shop import OPT_IN, agent_if, monkey
 from tools.command import run_simian
 

@@ -6,7 +6,7 @@ import shlex
 
 import pytest
 
-from simian_army.core.errors import Refused
+from simian_army.core.util.errors import Refused
 from simian_army.embedded.resilience.demo_kubelet import DemoKubelet
 from simian_army.features.resilience.harness.messages import Step
 from simian_army.features.resilience.replica import Setup

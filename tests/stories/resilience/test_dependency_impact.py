@@ -7,8 +7,8 @@ from datetime import timedelta
 
 import pytest
 
-from simian_army.core.resilience.model import ResilienceTest
-from simian_army.core.values import replace
+from simian_army.core.model.resilience.model import ResilienceTest
+from simian_army.core.util.values import replace
 from tests.stories.published_summaries import HANGS, SLOWS_DOWN, add_users_of_redis, deployment, publish, record
 from tests.stories.shop import Shop
 from tools.command import run_simian

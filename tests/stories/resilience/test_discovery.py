@@ -7,8 +7,8 @@ import shlex
 
 import pytest
 
-from simian_army.core.events import Phase
-from simian_army.core.resilience.model import ResilienceTest
+from simian_army.core.events.event import Phase
+from simian_army.core.model.resilience.model import ResilienceTest
 from simian_army.features.resilience.planning.discovery import Peer
 from simian_army.features.resilience.procedures.context import ExperimentContext
 from simian_army.features.resilience.replica import Stopped

@@ -9,9 +9,9 @@ import pytest
 
 from simian_army.app.coverage import read_coverage
 from simian_army.app.fleet import build_fleet
-from simian_army.core.resilience.discovery import Source
-from simian_army.core.resilience.model import ResilienceTest, Weakness
-from simian_army.core.values import replace
+from simian_army.core.model.resilience.discovery import Source
+from simian_army.core.model.resilience.model import ResilienceTest, Weakness
+from simian_army.core.util.values import replace
 from simian_army.monitoring.coverage_counts import CoverageCounts
 from simian_army.results.coverage import Coverage
 from tests.stories.failures import simian

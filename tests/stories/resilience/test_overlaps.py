@@ -8,9 +8,9 @@ from types import SimpleNamespace
 
 import pytest
 
-from simian_army.core.events import Phase
-from simian_army.core.payloads.results import ResilienceData
-from simian_army.core.resilience.model import ResilienceTest
+from simian_army.core.events.event import Phase
+from simian_army.core.events.payloads.results import ResilienceData
+from simian_army.core.model.resilience.model import ResilienceTest
 from simian_army.embedded.aws import CloudServer
 from simian_army.features.resilience import runner
 from simian_army.features.resilience.judging import JudgedExperiment

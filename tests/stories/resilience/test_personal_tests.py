@@ -11,8 +11,8 @@ from contextlib import nullcontext
 import pytest
 
 from simian_army.app.context import read_config
-from simian_army.core.resilience.model import ResilienceTest
-from simian_army.core.resilience.names import SIDECAR
+from simian_army.core.model.resilience.model import ResilienceTest
+from simian_army.core.model.resilience.names import SIDECAR
 from simian_army.features.resilience.replica import Stopped
 from tests.docs import guides
 from tests.stories.resilience_results import replace_measurement

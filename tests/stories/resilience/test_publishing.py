@@ -5,7 +5,7 @@ from __future__ import annotations
 import pytest
 
 from simian_army.app.context import open_context, read_config
-from simian_army.core.resilience.model import ResilienceReport, ResilienceTest
+from simian_army.core.model.resilience.model import ResilienceReport, ResilienceTest
 from simian_army.embedded.kube.patches import merge
 from simian_army.features.resilience.actions.publish import publish_summary
 from simian_army.features.resilience.actions.workload import WorkloadTest

@@ -6,12 +6,12 @@ import shlex
 import pytest
 
 from simian_army.app.context import read_config
-from simian_army.core.errors import ConfigError, UsageError
-from simian_army.core.plugins import pick
-from simian_army.core.resilience.dependency_facts import DependencyFacts, RouteFacts
-from simian_army.core.resilience.experiments import Experiment
-from simian_army.core.resilience.model import ResilienceTest, Weakness
-from simian_army.core.values import replace
+from simian_army.core.model.resilience.dependency_facts import DependencyFacts, RouteFacts
+from simian_army.core.model.resilience.experiments import Experiment
+from simian_army.core.model.resilience.model import ResilienceTest, Weakness
+from simian_army.core.plugins.discovery import pick
+from simian_army.core.util.errors import ConfigError, UsageError
+from simian_army.core.util.values import replace
 from simian_army.features.resilience.actions.requests import parse_successors
 from simian_army.features.resilience.runner import Runner
 from simian_army.features.resilience.selection import omitted_failures

@@ -7,7 +7,7 @@ from datetime import timedelta
 
 import pytest
 
-from simian_army.core.resilience.model import ResilienceTest
+from simian_army.core.model.resilience.model import ResilienceTest
 from simian_army.results.resilience.published import ANNOTATION
 from tests.stories.published_summaries import publish
 from tests.stories.resilience_results import DRAINS, DROPS, DROPS_REQUESTS, record_test, replace_measurement

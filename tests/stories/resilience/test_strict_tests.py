@@ -6,7 +6,7 @@ import json
 
 import pytest
 
-from simian_army.core.values import replace
+from simian_army.core.util.values import replace
 from simian_army.features.resilience.runner import Runner
 from tests.stories.shop import Shop
 from tools.command import run_simian

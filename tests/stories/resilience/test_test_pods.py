@@ -8,10 +8,10 @@ from contextlib import contextmanager
 import pytest
 
 from simian_army.agent.config_in_force import agent_for_run
-from simian_army.core.errors import Yielded
-from simian_army.core.events import Phase
-from simian_army.core.model import Selector
-from simian_army.core.resilience.model import ResilienceTest
+from simian_army.core.events.event import Phase
+from simian_army.core.model.entities import Selector
+from simian_army.core.model.resilience.model import ResilienceTest
+from simian_army.core.util.errors import Yielded
 from simian_army.engine import hold
 from simian_army.features.resilience.replica import Stopped
 from simian_army.results.record import read_record

@@ -5,9 +5,9 @@ import re
 
 import pytest
 
-from simian_army.core.errors import Yielded
-from simian_army.core.events import Phase
-from simian_army.core.payloads.results import ResilienceData
+from simian_army.core.events.event import Phase
+from simian_army.core.events.payloads.results import ResilienceData
+from simian_army.core.util.errors import Yielded
 from tests.stories.plotted_tests import PLOTTED, TEST, interruptions, simian
 from tests.stories.resilience_results import DROPS_REQUESTS
 from tests.stories.shop import events

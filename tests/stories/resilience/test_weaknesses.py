@@ -8,11 +8,11 @@ import shlex
 import pytest
 
 from simian_army.actions.lead_fleet import wait_until_settled
-from simian_army.core.events import Phase
-from simian_army.core.payloads.faults import IntentData
-from simian_army.core.payloads.findings import ChangeData
-from simian_army.core.resilience.model import ResilienceTest
-from simian_army.core.values import replace
+from simian_army.core.events.event import Phase
+from simian_army.core.events.payloads.faults import IntentData
+from simian_army.core.events.payloads.findings import ChangeData
+from simian_army.core.model.resilience.model import ResilienceTest
+from simian_army.core.util.values import replace
 from simian_army.results.runs import result_of
 from tests.stories.resilience_results import DROPS, WEAKNESS, replace_measurement
 from tests.stories.shop import Shop

@@ -12,7 +12,7 @@ import pytest
 from simian_army.app.coverage import read_coverage
 from simian_army.app.fleet import build_fleet
 from simian_army.app.monitoring import start_monitoring
-from simian_army.core.resilience.model import ResilienceTest
+from simian_army.core.model.resilience.model import ResilienceTest
 from simian_army.engine import observe
 from tests.stories.failures import DELETE_WEB, run_that_fails, simian
 from tests.stories.large_fleet import FAILING, HEALTHY, open_large_fleet

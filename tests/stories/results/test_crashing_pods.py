@@ -11,15 +11,15 @@ import pytest
 
 from simian_army.app.coverage import read_coverage
 from simian_army.cli.once import once
-from simian_army.core.events import Phase
-from simian_army.core.fault_events import run_of
-from simian_army.core.kubernetes.pods import Excuse, PodChange
-from simian_army.core.payloads.faults import EndData
-from simian_army.core.payloads.results import OutcomeData
-from simian_army.core.reasons import Code
-from simian_army.core.targets import OWNER
-from simian_army.core.threads import in_background
-from simian_army.core.values import replace
+from simian_army.core.events.event import Phase
+from simian_army.core.events.fault_events import run_of
+from simian_army.core.events.payloads.faults import EndData
+from simian_army.core.events.payloads.results import OutcomeData
+from simian_army.core.model.kubernetes.pods import Excuse, PodChange
+from simian_army.core.model.reasons import Code
+from simian_army.core.model.targets import OWNER
+from simian_army.core.util.threads import in_background
+from simian_army.core.util.values import replace
 from simian_army.embedded.kube.controllers import pods as kubelet
 from simian_army.embedded.kube.request import Request
 from simian_army.engine import observe

@@ -8,10 +8,10 @@ from unittest.mock import Mock
 
 import pytest
 
-from simian_army.core.errors import PlatformError
-from simian_army.core.events import Phase
-from simian_army.core.payloads.results import OutcomeData
-from simian_army.core.reasons import Code
+from simian_army.core.events.event import Phase
+from simian_army.core.events.payloads.results import OutcomeData
+from simian_army.core.model.reasons import Code
+from simian_army.core.util.errors import PlatformError
 from simian_army.measuring import sampling
 from simian_army.platforms.kubernetes import pod_feeds
 from tests.stories.pooled_caller import wait_for

@@ -13,8 +13,8 @@ from simian_army.agent.agent import Agent
 from simian_army.app.build import App
 from simian_army.app.notices import sending_notices
 from simian_army.console.tickets import issue_ticket
-from simian_army.core.events import Phase
-from simian_army.core.model import Fault
+from simian_army.core.events.event import Phase
+from simian_army.core.model.entities import Fault
 from simian_army.features.summaries.build import summary_publisher
 from tests.console.visitor import Visitor, visiting
 from tests.monitoring.notifications.receiver import Receiver, receiver

@@ -7,7 +7,7 @@ import json
 import pytest
 
 from simian_army.actions.runs import client
-from simian_army.core.errors import Refused
+from simian_army.core.util.errors import Refused
 from simian_army.engine.revert import STUCK_AFTER
 from tests.stories.failing import breaking_steady_state
 from tests.stories.shop import (

@@ -9,9 +9,9 @@ import shlex
 import pytest
 
 from simian_army.app.context import open_context, read_config
-from simian_army.core.events import Phase
-from simian_army.core.payloads.faults import EndData
-from simian_army.core.payloads.results import AnalysisData
+from simian_army.core.events.event import Phase
+from simian_army.core.events.payloads.faults import EndData
+from simian_army.core.events.payloads.results import AnalysisData
 from simian_army.embedded.kube.request import Request
 from simian_army.monitoring.open_faults import OpenFaultCounts
 from simian_army.results.failures import WorkloadFailure, read_failures

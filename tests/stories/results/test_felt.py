@@ -12,12 +12,12 @@ import pytest
 from simian_army.actions.analyse import blocking_faults
 from simian_army.agent.retest import plan_retest
 from simian_army.app.coverage import read_coverage
-from simian_army.core.causes import CauseCode
-from simian_army.core.events import Phase, Run
-from simian_army.core.fault_events import intent_data
-from simian_army.core.model import Fault, Target
-from simian_army.core.payloads.results import OutcomeData
-from simian_army.core.values import replace
+from simian_army.core.events.event import Phase, Run
+from simian_army.core.events.fault_events import intent_data
+from simian_army.core.events.payloads.results import OutcomeData
+from simian_army.core.evidence.causes import CauseCode
+from simian_army.core.model.entities import Fault, Target
+from simian_army.core.util.values import replace
 from simian_army.embedded.kube.request import Request
 from simian_army.engine.conformity.history import read_faults
 from simian_army.measuring import sampling

@@ -8,11 +8,11 @@ from datetime import timedelta
 import pytest
 
 from simian_army.app.coverage import read_coverage
-from simian_army.core.causes import CauseCode
-from simian_army.core.errors import Forbidden
-from simian_army.core.events import Phase
-from simian_army.core.payloads.results import OutcomeData
-from simian_army.core.reasons import Code
+from simian_army.core.events.event import Phase
+from simian_army.core.events.payloads.results import OutcomeData
+from simian_army.core.evidence.causes import CauseCode
+from simian_army.core.model.reasons import Code
+from simian_army.core.util.errors import Forbidden
 from simian_army.faults.kubernetes.scale_down import ScaleDown
 from simian_army.measuring import sampling
 from simian_army.platforms.kubernetes import warning_events

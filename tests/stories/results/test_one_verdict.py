@@ -7,7 +7,7 @@ from xml.etree import ElementTree
 
 import pytest
 
-from simian_army.core.events import Phase
+from simian_army.core.events.event import Phase
 from simian_army.engine.engine import Engine
 from simian_army.engine.model import Candidates, FiredRun
 from simian_army.monitoring.metrics import Metrics

@@ -7,8 +7,8 @@ from collections.abc import Iterator
 
 import pytest
 
-from simian_army.core.events import Phase
-from simian_army.core.retest_requests import ANALYSED, RETEST
+from simian_army.core.events.event import Phase
+from simian_army.core.model.owner_retests import ANALYSED, RETEST
 from simian_army.results.closures import closed_by
 from simian_army.results.owner_annotations import LONGEST_CAUSE, annotate_command, find_annotations
 from simian_army.results.retest_status import RetestStage, ignored_notes, retest_advice

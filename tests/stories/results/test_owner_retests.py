@@ -10,10 +10,10 @@ import pytest
 
 from simian_army.agent import agent
 from simian_army.agent.announcements import announced_runs
-from simian_army.core.approvals import APPROVE
-from simian_army.core.events import BY_INJECT, Phase
-from simian_army.core.payloads.runs import SummaryData
-from simian_army.core.retest_requests import ANALYSED, RETEST
+from simian_army.core.events.approvals import APPROVE
+from simian_army.core.events.event import BY_INJECT, Phase
+from simian_army.core.events.payloads.runs import SummaryData
+from simian_army.core.model.owner_retests import ANALYSED, RETEST
 from simian_army.platforms.kubernetes import health
 from simian_army.results.retest_status import RetestStage, retest_advice
 from simian_army.results.runs import result_of

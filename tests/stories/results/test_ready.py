@@ -9,8 +9,8 @@ from typing import Any
 import pytest
 
 from simian_army.cli import ready as ready_command
-from simian_army.core.errors import LedgerError
-from simian_army.core.events import Phase
+from simian_army.core.events.event import Phase
+from simian_army.core.util.errors import LedgerError
 from simian_army.ledger.ledger import SqlLedger
 from tests.released.crashed_agent import SAVED, put_ledger
 from tests.stories.failures import DELETE_WEB, run_that_fails, simian, stuck_cordon

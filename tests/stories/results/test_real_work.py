@@ -13,11 +13,11 @@ from simian_army.actions.inject import preview_fault
 from simian_army.agent.fault_request import FaultRequest
 from simian_army.app.context import open_context, read_config
 from simian_army.app.real_work import Counters, KnownSeries
-from simian_army.core.events import Phase
-from simian_army.core.payloads.faults import EffectData
-from simian_army.core.payloads.results import OutcomeData
-from simian_army.core.reasons import Code
-from simian_army.core.values import replace
+from simian_army.core.events.event import Phase
+from simian_army.core.events.payloads.faults import EffectData
+from simian_army.core.events.payloads.results import OutcomeData
+from simian_army.core.model.reasons import Code
+from simian_army.core.util.values import replace
 from simian_army.counters import waiting
 from simian_army.engine.evidence import real_work
 from simian_army.measuring import sampling

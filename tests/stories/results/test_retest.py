@@ -15,15 +15,15 @@ from simian_army.agent.fault_request import FaultRequest
 from simian_army.agent.retest import plan_retest
 from simian_army.agent.temporary_monkeys import monkey_for_injection
 from simian_army.app.build import App
-from simian_army.core.approvals import still_pending
-from simian_army.core.errors import Refused
-from simian_army.core.events import BY_INJECT, Phase, Run
-from simian_army.core.measure_options import MeasureOptions
-from simian_army.core.model import Fault, Target
-from simian_army.core.payloads.results import OutcomeData, SteadyStateData
-from simian_army.core.reasons import Code, Reason
-from simian_army.core.values import replace
-from simian_army.core.waivers import Waiver
+from simian_army.core.events.approvals import still_pending
+from simian_army.core.events.event import BY_INJECT, Phase, Run
+from simian_army.core.events.payloads.results import OutcomeData, SteadyStateData
+from simian_army.core.model.entities import Fault, Target
+from simian_army.core.model.measure_options import MeasureOptions
+from simian_army.core.model.reasons import Code, Reason
+from simian_army.core.model.waivers import Waiver
+from simian_army.core.util.errors import Refused
+from simian_army.core.util.values import replace
 from simian_army.report.periods import read_period
 from simian_army.report.remedies import causes_in
 from simian_army.results import retests

@@ -10,8 +10,8 @@ import pytest
 
 from simian_army.cli.once import once
 from simian_army.cli.why import why
-from simian_army.core.clock import SystemClock
-from simian_army.core.events import Phase
+from simian_army.core.events.event import Phase
+from simian_army.core.util.clock import SystemClock
 from simian_army.features.gameday.cli.gameday import gameday
 from simian_army.measuring import sampling
 from simian_army.measuring.request_stream import RequestStream

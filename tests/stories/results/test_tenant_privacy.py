@@ -5,9 +5,9 @@ import re
 
 import pytest
 
-from simian_army.core.causes import CauseCode, FailureCause
-from simian_army.core.events import Phase
-from simian_army.core.targets import OWNER
+from simian_army.core.events.event import Phase
+from simian_army.core.evidence.causes import CauseCode, FailureCause
+from simian_army.core.model.targets import OWNER
 from simian_army.monitoring.notifications.channel import Subscription
 from simian_army.results import outcomes
 from simian_army.results.outcomes import later_harm_event

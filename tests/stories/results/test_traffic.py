@@ -11,10 +11,10 @@ import pytest
 
 from simian_army.actions.inject import find_unmeasured
 from simian_army.cli.once import once
-from simian_army.core.events import Phase
-from simian_army.core.model import Fault
-from simian_army.core.payloads.results import OutcomeData
-from simian_army.core.reasons import Code
+from simian_army.core.events.event import Phase
+from simian_army.core.events.payloads.results import OutcomeData
+from simian_army.core.model.entities import Fault
+from simian_army.core.model.reasons import Code
 from simian_army.engine.conformity.history import read_faults
 from simian_army.features.gameday.cli.gameday import gameday
 from simian_army.measuring import baseline, sampling

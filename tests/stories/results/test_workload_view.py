@@ -16,8 +16,8 @@ from simian_army.app.cached_read import RETRY
 from simian_army.app.notices import sending_notices
 from simian_army.app.retests import failure_watcher
 from simian_army.console import coverage, fleet_state, workload_state
-from simian_army.core.events import Phase, Run
-from simian_army.core.retest_requests import RETEST
+from simian_army.core.events.event import Phase, Run
+from simian_army.core.model.owner_retests import RETEST
 from simian_army.features.summaries.build import summary_publisher
 from simian_army.features.summaries.cli.printer import SummaryPrinter
 from simian_army.features.summaries.cli.reading import PublishedSummary

@@ -11,7 +11,7 @@ from simian_army.app.agent import build_agent
 from simian_army.app.context import read_config
 from simian_army.app.without_ledger import open_uninstaller
 from simian_army.cli.common.feature_tasks import feature_tasks
-from simian_army.core.errors import ConfigError
+from simian_army.core.util.errors import ConfigError
 from simian_army.features.summaries.build import summary_publisher
 from simian_army.features.summaries.publisher import MIN_GAP, REFRESH
 from simian_army.platforms.kubernetes.summary_configmaps import SummaryConfigMaps

@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from simian_army.core.kubernetes.services import routing_services
+from simian_army.core.model.kubernetes.services import routing_services
 from simian_army.embedded.kube.cluster import Cluster
 from simian_army.embedded.kube.eviction import refresh, selected
 from simian_army.embedded.kube.objects import Json, owned_by, put, ready, spec_of, status_of, uid_of

@@ -10,10 +10,10 @@ from collections.abc import Sequence
 from datetime import datetime, timedelta
 from random import Random
 
-from simian_army.core.errors import Gone, Refused
-from simian_army.core.model import Evidence, Json
-from simian_army.core.text import join_first
-from simian_army.core.times import TimeForm, format_time
+from simian_army.core.model.entities import Evidence, Json
+from simian_army.core.util.errors import Gone, Refused
+from simian_army.core.util.text import join_first
+from simian_army.core.util.times import TimeForm, format_time
 from simian_army.faults.aws.db_failover.failover import GLOBAL, GONE, Event, Failover, FailoverPlan, beginning, last
 
 PERMISSIONS = (

@@ -12,10 +12,10 @@ from datetime import datetime, timedelta
 from fnmatch import fnmatchcase
 from typing import Any
 
-from simian_army.core.errors import PlatformError, Refused
-from simian_army.core.model import Evidence, Json, Target
-from simian_army.core.ports.aws import AwsPort
-from simian_army.core.values import Value
+from simian_army.core.model.entities import Evidence, Json, Target
+from simian_army.core.plugins.ports.aws import AwsPort
+from simian_army.core.util.errors import PlatformError, Refused
+from simian_army.core.util.values import Value
 
 GLOBAL = "global"
 MAINTENANCE = "maintenance"

@@ -7,11 +7,11 @@ from typing import ClassVar
 
 from msgspec import field
 
-from simian_army.core.clock import Clock, SystemClock
-from simian_army.core.model import Evidence, Fault, Json, Mark
-from simian_army.core.params import Param, Params, read_params
-from simian_army.core.pass_criteria import UNDECLARED, PassCriteria
-from simian_army.core.values import replace
+from simian_army.core.evidence.pass_criteria import UNDECLARED, PassCriteria
+from simian_army.core.model.entities import Evidence, Fault, Json, Mark
+from simian_army.core.model.params import Param, Params, read_params
+from simian_army.core.util.clock import Clock, SystemClock
+from simian_army.core.util.values import replace
 from simian_army.faults.aws.common import READ_PERMISSIONS, MomentaryFault, last_check
 from simian_army.faults.aws.db_failover import elasticache, rds
 from simian_army.faults.aws.db_failover.failover import RISKS, UNTOUCHED, Failover

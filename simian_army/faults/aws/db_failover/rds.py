@@ -5,9 +5,9 @@ from __future__ import annotations
 from collections.abc import Iterator, Sequence
 from datetime import datetime, timedelta
 
-from simian_army.core.model import Evidence, Json, Target
-from simian_army.core.text import span
-from simian_army.core.times import TimeForm, format_time
+from simian_army.core.model.entities import Evidence, Json, Target
+from simian_army.core.util.text import span
+from simian_army.core.util.times import TimeForm, format_time
 from simian_army.faults.aws.db_failover.failover import (
     GLOBAL,
     GONE,

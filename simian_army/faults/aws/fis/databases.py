@@ -10,10 +10,10 @@ from __future__ import annotations
 from collections.abc import Iterable, Iterator, Mapping, Sequence
 from datetime import datetime
 
-from simian_army.core.errors import PlatformError, Refused
-from simian_army.core.model import Evidence, Json, Target
-from simian_army.core.ports.aws import AwsPort
-from simian_army.core.values import replace
+from simian_army.core.model.entities import Evidence, Json, Target
+from simian_army.core.plugins.ports.aws import AwsPort
+from simian_army.core.util.errors import PlatformError, Refused
+from simian_army.core.util.values import replace
 from simian_army.faults.aws.db_failover.elasticache import CacheInterruption
 from simian_army.faults.aws.db_failover.failover import Failover
 from simian_army.faults.aws.db_failover.fault import CACHE, DATABASE

@@ -5,11 +5,11 @@ from __future__ import annotations
 from collections.abc import Iterator, Mapping
 from datetime import UTC, datetime, timedelta
 
-from simian_army.core.errors import Forbidden, PlatformError
-from simian_army.core.model import ABORTED, BROKEN, COMPLETED, Json, Mark
-from simian_army.core.ports.aws import AwsRegion
-from simian_army.core.text import join_first, maybe_quoted, one_line
-from simian_army.core.values import Value
+from simian_army.core.model.entities import ABORTED, BROKEN, COMPLETED, Json, Mark
+from simian_army.core.plugins.ports.aws import AwsRegion
+from simian_army.core.util.errors import Forbidden, PlatformError
+from simian_army.core.util.text import join_first, maybe_quoted, one_line
+from simian_army.core.util.values import Value
 from simian_army.platforms.aws.fis.template import ON_EXPERIMENTS, Template, moment
 
 STARTING = ("pending", "initiating")

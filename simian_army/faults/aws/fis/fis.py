@@ -10,15 +10,15 @@ from typing import ClassVar
 
 from msgspec import Struct, field
 
-from simian_army.core.clock import Clock, SystemClock
-from simian_army.core.errors import NOTHING_CHANGED, Forbidden, Gone, PlatformError, Refused, SimianError, Unknown
 from simian_army.core.fault_options import BLAST_RADIUS
-from simian_army.core.model import ABORTED, COMPLETED, STEPS, Evidence, Fault, Json, Mark, Selector, Target
-from simian_army.core.params import Params, read_params
-from simian_army.core.ports.aws import AwsRegion
-from simian_army.core.reasons import Code
-from simian_army.core.targets import STAYS_UP
-from simian_army.core.text import join_first, maybe_quoted, one_line
+from simian_army.core.model.entities import ABORTED, COMPLETED, STEPS, Evidence, Fault, Json, Mark, Selector, Target
+from simian_army.core.model.params import Params, read_params
+from simian_army.core.model.reasons import Code
+from simian_army.core.model.targets import STAYS_UP
+from simian_army.core.plugins.ports.aws import AwsRegion
+from simian_army.core.util.clock import Clock, SystemClock
+from simian_army.core.util.errors import NOTHING_CHANGED, Forbidden, Gone, PlatformError, Refused, SimianError, Unknown
+from simian_army.core.util.text import join_first, maybe_quoted, one_line
 from simian_army.faults.aws.common import (
     GROUP_PERMISSIONS,
     READ_PERMISSIONS,

@@ -9,11 +9,11 @@ from __future__ import annotations
 from collections.abc import Iterator, Sequence
 from datetime import timedelta
 
-from simian_army.core import marks
-from simian_army.core.model import Target
-from simian_army.core.ports.aws import AwsPort, AwsRegion
-from simian_army.core.tag_spellings import spelled_for
-from simian_army.core.text import join_first, maybe_quoted, one_line, span
+from simian_army.core.model import marks
+from simian_army.core.model.entities import Target
+from simian_army.core.model.tag_spellings import spelled_for
+from simian_army.core.plugins.ports.aws import AwsPort, AwsRegion
+from simian_army.core.util.text import join_first, maybe_quoted, one_line, span
 from simian_army.faults.aws.container_hosts import host_refusals, node_refusal
 from simian_army.platforms.aws.fis import template as fis
 from simian_army.platforms.aws.fis.actions import REBOOT_DB, Action

@@ -5,11 +5,11 @@ from __future__ import annotations
 from collections import Counter
 from collections.abc import Iterator, Mapping, Sequence
 
-from simian_army.core.errors import Refused
-from simian_army.core.kubernetes.fields import at
-from simian_army.core.model import Json, Target
-from simian_army.core.ports.aws import AwsRegion
-from simian_army.core.values import Value
+from simian_army.core.model.entities import Json, Target
+from simian_army.core.model.kubernetes.fields import at
+from simian_army.core.plugins.ports.aws import AwsRegion
+from simian_army.core.util.errors import Refused
+from simian_army.core.util.values import Value
 from simian_army.platforms.aws import facts
 from simian_army.platforms.aws.request_size import parts
 from simian_army.platforms.aws.resources.eks_clusters import EksClusters

@@ -9,14 +9,14 @@ from typing import ClassVar
 
 from msgspec import field
 
-from simian_army.core.errors import Gone, PlatformError, Refused, Throttled, Unknown
 from simian_army.core.fault_options import NOBODY, FaultOptions
-from simian_army.core.model import Evidence, Fault, Json, Mark, Selector, Target
-from simian_army.core.params import Param, Params, read_params
-from simian_army.core.patterns import matches_patterns
-from simian_army.core.printed_commands import ENABLE_GROUP_SHIFT, aws, aws_fields
-from simian_army.core.tag_spellings import spelled_for, usual_tags
-from simian_army.core.text import quoted
+from simian_army.core.model.entities import Evidence, Fault, Json, Mark, Selector, Target
+from simian_army.core.model.params import Param, Params, read_params
+from simian_army.core.model.tag_spellings import spelled_for, usual_tags
+from simian_army.core.util.errors import Gone, PlatformError, Refused, Throttled, Unknown
+from simian_army.core.util.patterns import matches_patterns
+from simian_army.core.util.printed_commands import ENABLE_GROUP_SHIFT, aws, aws_fields
+from simian_army.core.util.text import quoted
 from simian_army.faults.aws.common import GROUP_PERMISSIONS, READ_PERMISSIONS, AwsFault, expect_free, last_check
 from simian_army.faults.aws.container_hosts import expect_no_nodes, never_on_nodes
 from simian_army.faults.aws.scaling_groups import expect_no_refresh

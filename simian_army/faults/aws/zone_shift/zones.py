@@ -7,11 +7,11 @@ from __future__ import annotations
 
 from collections.abc import Collection, Mapping, Sequence
 
-from simian_army.core.errors import Refused
-from simian_army.core.model import Target
-from simian_army.core.ports.aws import AwsRegion
-from simian_army.core.text import quoted
-from simian_army.core.values import Value
+from simian_army.core.model.entities import Target
+from simian_army.core.plugins.ports.aws import AwsRegion
+from simian_army.core.util.errors import Refused
+from simian_army.core.util.text import quoted
+from simian_army.core.util.values import Value
 from simian_army.faults.aws.zone_shift.members import Members
 from simian_army.platforms.aws.zonal_shifts import ARC, Shift
 

@@ -13,13 +13,13 @@ import re
 from collections.abc import Mapping
 from typing import ClassVar
 
-from simian_army.core.errors import Refused
 from simian_army.core.fault_options import NOTHING_TO_REVERT, STAYS, TARGET, Permission
-from simian_army.core.model import Evidence, Fault, Json, Mark
-from simian_army.core.params import Params
-from simian_army.core.ports.kubernetes import KubernetesPort
-from simian_army.core.protocols import BlastRadius
-from simian_army.core.targets import is_job
+from simian_army.core.model.entities import Evidence, Fault, Json, Mark
+from simian_army.core.model.params import Params
+from simian_army.core.model.targets import is_job
+from simian_army.core.plugins.ports.kubernetes import KubernetesPort
+from simian_army.core.plugins.protocols import BlastRadius
+from simian_army.core.util.errors import Refused
 
 
 def allow(verbs: str, resource: str) -> tuple[Permission, ...]:
@@ -45,8 +45,8 @@ class KubernetesFault:
     """Base class of faults that change a Kubernetes object for a limited time and are then reverted.
 
     A subclass implements the ``FaultKind`` methods ``prepare``, ``inject``, ``observe`` and ``revert``
-    (``simian_army/core/protocols.py``). ``FaultOptions`` (``simian_army/core/fault_options.py``) explains which options
-    a subclass may declare. This class sets their defaults.
+    (``simian_army/core/plugins/protocols.py``). ``FaultOptions`` (``simian_army/core/fault_options.py``) explains
+    which options a subclass may declare. This class sets their defaults.
     """
 
     name: ClassVar[str]

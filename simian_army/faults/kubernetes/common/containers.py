@@ -4,12 +4,12 @@ from __future__ import annotations
 
 from typing import Any
 
-from simian_army.core.errors import NotYet, Refused
-from simian_army.core.kubernetes.containers import default_container, long_running_containers
-from simian_army.core.model import Fault, Json
-from simian_army.core.params import Param
-from simian_army.core.ports.kubernetes import KubernetesExecPort
-from simian_army.core.values import Value
+from simian_army.core.model.entities import Fault, Json
+from simian_army.core.model.kubernetes.containers import default_container, long_running_containers
+from simian_army.core.model.params import Param
+from simian_army.core.plugins.ports.kubernetes import KubernetesExecPort
+from simian_army.core.util.errors import NotYet, Refused
+from simian_army.core.util.values import Value
 from simian_army.faults.kubernetes.common.base import MomentaryFault, allow
 from simian_army.faults.kubernetes.common.objects import items_at, read_pod
 

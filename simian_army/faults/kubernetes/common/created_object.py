@@ -5,12 +5,12 @@ from __future__ import annotations
 from contextlib import suppress
 from typing import Any
 
-from simian_army.core import marks
-from simian_army.core.errors import Conflict, Gone, PlatformError, Refused, SimianError, Unknown
-from simian_army.core.marks import created_object_name, undo_of_marked_objects
-from simian_army.core.model import Evidence, Fault, Json, Mark, Target
-from simian_army.core.ports.kubernetes import KubernetesCreatePort
-from simian_army.core.values import Value
+from simian_army.core.model import marks
+from simian_army.core.model.entities import Evidence, Fault, Json, Mark, Target
+from simian_army.core.model.marks import created_object_name, undo_of_marked_objects
+from simian_army.core.plugins.ports.kubernetes import KubernetesCreatePort
+from simian_army.core.util.errors import Conflict, Gone, PlatformError, Refused, SimianError, Unknown
+from simian_army.core.util.values import Value
 from simian_army.faults.kubernetes.common.objects import is_terminating, items_at
 from simian_army.faults.kubernetes.common.reverts import TRIES
 

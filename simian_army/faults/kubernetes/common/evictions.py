@@ -6,12 +6,12 @@ from collections import Counter
 from collections.abc import Sequence
 from datetime import datetime
 
-from simian_army.core.errors import EvictionRefused, Refused
-from simian_army.core.model import Evidence, Fault, Json, Target
-from simian_army.core.params import Param, read_params
-from simian_army.core.ports.kubernetes import KubernetesEvictPort
-from simian_army.core.targets import FINISHED, is_daemon
-from simian_army.core.text import counted, join_first
+from simian_army.core.model.entities import Evidence, Fault, Json, Target
+from simian_army.core.model.params import Param, read_params
+from simian_army.core.model.targets import FINISHED, is_daemon
+from simian_army.core.plugins.ports.kubernetes import KubernetesEvictPort
+from simian_army.core.util.errors import EvictionRefused, Refused
+from simian_army.core.util.text import counted, join_first
 from simian_army.faults.kubernetes.common.base import MomentaryFault
 from simian_army.faults.kubernetes.common.pods import pods_on_nodes
 from simian_army.faults.pass_criteria import pod_loss

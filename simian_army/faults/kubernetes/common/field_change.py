@@ -6,13 +6,13 @@ from collections.abc import Iterable, Sequence
 from contextlib import suppress
 from typing import Any
 
-from simian_army.core import marks
-from simian_army.core.errors import Conflict, Refused, SimianError
 from simian_army.core.fault_options import NOBODY
-from simian_army.core.model import Evidence, Fault, Json, Mark, Target
-from simian_army.core.params import read_params
-from simian_army.core.ports.kubernetes import KubernetesPort
-from simian_army.core.values import Value, replace
+from simian_army.core.model import marks
+from simian_army.core.model.entities import Evidence, Fault, Json, Mark, Target
+from simian_army.core.model.params import read_params
+from simian_army.core.plugins.ports.kubernetes import KubernetesPort
+from simian_army.core.util.errors import Conflict, Refused, SimianError
+from simian_army.core.util.values import Value, replace
 from simian_army.faults.kubernetes.common.base import KubernetesFault
 from simian_army.faults.kubernetes.common.field_owners import Owner, owners_of, restore_owners
 from simian_army.faults.kubernetes.common.gitops import healing_warnings

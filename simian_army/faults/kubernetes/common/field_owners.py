@@ -12,9 +12,9 @@ from collections import Counter
 from collections.abc import Callable, Iterator, Sequence
 from typing import Any
 
-from simian_army.core.errors import Conflict, Gone
-from simian_army.core.model import Json, Target
-from simian_army.core.ports.kubernetes import KubernetesPort
+from simian_army.core.model.entities import Json, Target
+from simian_army.core.plugins.ports.kubernetes import KubernetesPort
+from simian_army.core.util.errors import Conflict, Gone
 
 OUR_MANAGER = "simian-army"
 """The field manager name that the API server records for our writes: the first part of our user agent."""

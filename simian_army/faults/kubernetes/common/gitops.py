@@ -4,8 +4,8 @@ from __future__ import annotations
 
 from collections.abc import Iterable, Iterator, Mapping
 
-from simian_army.core.model import Fault, Json
-from simian_army.core.values import Value
+from simian_army.core.model.entities import Fault, Json
+from simian_army.core.util.values import Value
 from simian_army.faults.kubernetes.common.field_owners import Owner, Path
 from simian_army.faults.kubernetes.common.objects import items_at, pointer, value_at
 

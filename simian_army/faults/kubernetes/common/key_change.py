@@ -6,11 +6,11 @@ import base64
 import re
 from datetime import timedelta
 
-from simian_army.core.errors import Refused
-from simian_army.core.kubernetes.pods import ALL_KEYS, MOUNTED_KEYS
-from simian_army.core.model import Fault, Json, Selector
-from simian_army.core.params import Param, read_params
-from simian_army.core.pass_criteria import PassCriteria
+from simian_army.core.evidence.pass_criteria import PassCriteria
+from simian_army.core.model.entities import Fault, Json, Selector
+from simian_army.core.model.kubernetes.pods import ALL_KEYS, MOUNTED_KEYS
+from simian_army.core.model.params import Param, read_params
+from simian_army.core.util.errors import Refused
 from simian_army.faults.kubernetes.common.field_change import FieldChange, SettingFault
 from simian_army.faults.kubernetes.common.objects import value_at
 from simian_army.faults.kubernetes.common.pods import pods_using

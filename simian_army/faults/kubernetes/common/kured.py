@@ -12,13 +12,13 @@ from functools import cached_property
 
 import msgspec
 
-from simian_army.core import marks
-from simian_army.core.conversion import decode
-from simian_army.core.errors import PlatformError, Refused
-from simian_army.core.model import Json, Mark
-from simian_army.core.ports.kubernetes import KubernetesBatchPort
-from simian_army.core.text import span
-from simian_army.core.values import Value
+from simian_army.core.model import marks
+from simian_army.core.model.entities import Json, Mark
+from simian_army.core.plugins.ports.kubernetes import KubernetesBatchPort
+from simian_army.core.util.conversion import decode
+from simian_army.core.util.errors import PlatformError, Refused
+from simian_army.core.util.text import span
+from simian_army.core.util.values import Value
 from simian_army.faults.kubernetes.common.objects import value_at
 
 LONGEST_WAIT = timedelta(minutes=30)

@@ -5,11 +5,11 @@ from __future__ import annotations
 from collections.abc import Mapping, Sequence
 from typing import Any
 
-from simian_army.core import marks
-from simian_army.core.errors import SimianError
-from simian_army.core.model import Evidence, Json, Mark, Target
-from simian_army.core.ports.kubernetes import KubernetesBatchPort
-from simian_army.core.values import replace
+from simian_army.core.model import marks
+from simian_army.core.model.entities import Evidence, Json, Mark, Target
+from simian_army.core.plugins.ports.kubernetes import KubernetesBatchPort
+from simian_army.core.util.errors import SimianError
+from simian_army.core.util.values import replace
 from simian_army.faults.kubernetes.common.base import allow
 from simian_army.faults.kubernetes.common.kured import WAITING_SINCE, RebootLock
 from simian_army.faults.kubernetes.common.objects import value_at

@@ -5,10 +5,10 @@ from __future__ import annotations
 from collections.abc import Iterator, Sequence
 from typing import Any
 
-from simian_army.core import marks
-from simian_army.core.errors import NotYet, Refused
-from simian_army.core.model import Fault, Json
-from simian_army.core.ports.kubernetes import KubernetesPort
+from simian_army.core.model import marks
+from simian_army.core.model.entities import Fault, Json
+from simian_army.core.plugins.ports.kubernetes import KubernetesPort
+from simian_army.core.util.errors import NotYet, Refused
 
 
 def read_target(port: KubernetesPort, fault: Fault) -> dict[str, Any]:

@@ -4,15 +4,15 @@ from __future__ import annotations
 
 from collections.abc import Callable, Collection, Sequence
 
+from simian_army.core.evidence.pass_criteria import PassCriteria
 from simian_army.core.fault_options import BLAST_RADIUS
-from simian_army.core.kubernetes.capacity import is_placeholder
-from simian_army.core.kubernetes.rules import parse_quantity, tolerates
-from simian_army.core.model import Fault, Json, Selector, Target
-from simian_army.core.params import Param
-from simian_army.core.pass_criteria import PassCriteria
-from simian_army.core.ports.kubernetes import KubernetesEvictPort
-from simian_army.core.text import join_first
-from simian_army.core.values import replace
+from simian_army.core.model.entities import Fault, Json, Selector, Target
+from simian_army.core.model.kubernetes.capacity import is_placeholder
+from simian_army.core.model.kubernetes.rules import parse_quantity, tolerates
+from simian_army.core.model.params import Param
+from simian_army.core.plugins.ports.kubernetes import KubernetesEvictPort
+from simian_army.core.util.text import join_first
+from simian_army.core.util.values import replace
 from simian_army.faults.kubernetes.common.base import KubernetesFault
 from simian_army.faults.kubernetes.common.evictions import evictable_pods, remaining_pods
 from simian_army.faults.kubernetes.common.objects import items_at, value_at

@@ -6,12 +6,12 @@ import re
 from collections.abc import Sequence
 from contextlib import suppress
 
-from simian_army.core.errors import Forbidden, PlatformError
-from simian_army.core.kubernetes.capacity import PREEMPTS
-from simian_army.core.kubernetes.label_selectors import Labels, compile_selector
-from simian_army.core.kubernetes.pods import OWNED_BY
-from simian_army.core.model import Json, Selector, Target
-from simian_army.core.ports.kubernetes import KubernetesCreatePort
+from simian_army.core.model.entities import Json, Selector, Target
+from simian_army.core.model.kubernetes.capacity import PREEMPTS
+from simian_army.core.model.kubernetes.label_selectors import Labels, compile_selector
+from simian_army.core.model.kubernetes.pods import OWNED_BY
+from simian_army.core.plugins.ports.kubernetes import KubernetesCreatePort
+from simian_army.core.util.errors import Forbidden, PlatformError
 from simian_army.faults.kubernetes.common.objects import items_at, value_at
 
 

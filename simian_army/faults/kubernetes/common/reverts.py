@@ -4,12 +4,12 @@ from __future__ import annotations
 
 from collections.abc import Callable
 
-from simian_army.core import marks
-from simian_army.core.errors import Conflict, Gone, Refused, SimianError, Unknown
-from simian_army.core.model import Evidence, Fault, Json, Mark, Target
-from simian_army.core.ports.kubernetes import KubernetesPort
-from simian_army.core.reasons import Code
-from simian_army.core.values import Value, replace
+from simian_army.core.model import marks
+from simian_army.core.model.entities import Evidence, Fault, Json, Mark, Target
+from simian_army.core.model.reasons import Code
+from simian_army.core.plugins.ports.kubernetes import KubernetesPort
+from simian_army.core.util.errors import Conflict, Gone, Refused, SimianError, Unknown
+from simian_army.core.util.values import Value, replace
 from simian_army.platforms.kubernetes.marks import same_version
 
 TRIES = 5

@@ -12,7 +12,7 @@ from collections.abc import Iterator, Sequence
 from difflib import SequenceMatcher
 from itertools import pairwise
 
-from simian_army.core.values import Value
+from simian_army.core.util.values import Value
 
 UNKNOWN_HOST = "simian-army.invalid"
 """A host name that never resolves (RFC 6761)."""

@@ -7,9 +7,14 @@ from datetime import datetime, timedelta
 
 from msgspec import to_builtins
 
-from simian_army.core import marks
-from simian_army.core.conversion import convert
-from simian_army.core.errors import (
+from simian_army.core.evidence.pass_criteria import PassCriteria
+from simian_army.core.model import marks
+from simian_army.core.model.entities import COMPLETED, Evidence, Fault, Json, Mark, Target
+from simian_army.core.model.kubernetes.data_loss import would_erase_data
+from simian_army.core.model.params import Param, read_params
+from simian_army.core.plugins.ports.kubernetes import KubernetesEphemeralPort
+from simian_army.core.util.conversion import convert
+from simian_army.core.util.errors import (
     NOTHING_CHANGED,
     Conflict,
     EvictionRefused,
@@ -19,14 +24,9 @@ from simian_army.core.errors import (
     SimianError,
     Unknown,
 )
-from simian_army.core.kubernetes.data_loss import would_erase_data
-from simian_army.core.model import COMPLETED, Evidence, Fault, Json, Mark, Target
-from simian_army.core.params import Param, read_params
-from simian_army.core.pass_criteria import PassCriteria
-from simian_army.core.ports.kubernetes import KubernetesEphemeralPort
-from simian_army.core.printed_commands import kubectl
-from simian_army.core.text import counted
-from simian_army.core.values import replace
+from simian_army.core.util.printed_commands import kubectl
+from simian_army.core.util.text import counted
+from simian_army.core.util.values import replace
 from simian_army.faults.kubernetes.common.base import KubernetesFault, allow
 from simian_army.faults.kubernetes.common.containers import (
     CONTAINER,

@@ -4,10 +4,10 @@ from __future__ import annotations
 
 from datetime import datetime
 
-from simian_army.core.kubernetes.containers import long_running_containers, restricted_context
-from simian_army.core.kubernetes.crash_program import COMMAND
-from simian_army.core.model import Json
-from simian_army.core.values import Value
+from simian_army.core.model.entities import Json
+from simian_army.core.model.kubernetes.containers import long_running_containers, restricted_context
+from simian_army.core.model.kubernetes.crash_program import COMMAND
+from simian_army.core.util.values import Value
 from simian_army.faults.kubernetes.common.containers import container_status
 from simian_army.faults.kubernetes.common.objects import items_at, value_at
 

@@ -7,10 +7,10 @@ from collections.abc import Mapping
 from datetime import datetime
 from typing import Literal
 
-from simian_army.core.kubernetes.crash_program import KILLED, WAKE_SECONDS, ExitCode
-from simian_army.core.model import Json
-from simian_army.core.text import one_line
-from simian_army.core.values import Value
+from simian_army.core.model.entities import Json
+from simian_army.core.model.kubernetes.crash_program import KILLED, WAKE_SECONDS, ExitCode
+from simian_army.core.util.text import one_line
+from simian_army.core.util.values import Value
 from simian_army.faults.kubernetes.common.containers import container_status
 from simian_army.faults.kubernetes.common.objects import is_terminating, items_at, value_at
 from simian_army.faults.kubernetes.container_crash.ephemeral_container import (

@@ -7,16 +7,16 @@ from contextlib import suppress
 from datetime import datetime
 from typing import Any
 
-from simian_army.core.errors import NOTHING_CHANGED, Conflict, SimianError
+from simian_army.core.evidence.pass_criteria import PassCriteria
 from simian_army.core.fault_options import NOBODY
-from simian_army.core.last_check import run_last_check
-from simian_army.core.model import Evidence, Fault, Json, Mark
-from simian_army.core.pass_criteria import PassCriteria
-from simian_army.core.ports.kubernetes import KubernetesProxyPodPort
-from simian_army.core.ports.toxiproxy import amounts_from_params, toxic_warnings
-from simian_army.core.proxy_faults import RESTART_ADVICE, RESTARTED_ADVICE
-from simian_army.core.targets import OPT_OUT
-from simian_army.core.values import replace
+from simian_army.core.model.entities import Evidence, Fault, Json, Mark
+from simian_army.core.model.proxy_faults import RESTART_ADVICE, RESTARTED_ADVICE
+from simian_army.core.model.targets import OPT_OUT
+from simian_army.core.plugins.last_health_check import run_last_check
+from simian_army.core.plugins.ports.kubernetes import KubernetesProxyPodPort
+from simian_army.core.plugins.ports.toxiproxy import amounts_from_params, toxic_warnings
+from simian_army.core.util.errors import NOTHING_CHANGED, Conflict, SimianError
+from simian_army.core.util.values import replace
 from simian_army.faults.kubernetes.common.base import KubernetesFault, allow
 from simian_army.faults.kubernetes.common.created_object import CreatedObject
 from simian_army.faults.kubernetes.common.field_change import (

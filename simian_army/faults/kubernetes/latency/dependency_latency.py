@@ -6,13 +6,13 @@ import threading
 from collections.abc import Callable, Iterator, Sequence
 from typing import Any
 
-from simian_army.core.clock import wait_until
-from simian_army.core.errors import Lacking, Refused
-from simian_army.core.model import Fault, Json, Mark, Selector
-from simian_army.core.params import Param, read_params
-from simian_army.core.pass_criteria import PassCriteria
-from simian_army.core.ports.toxiproxy import PARAMS, check_toxics, toxic_params, toxics_from_params
-from simian_army.core.values import replace
+from simian_army.core.evidence.pass_criteria import PassCriteria
+from simian_army.core.model.entities import Fault, Json, Mark, Selector
+from simian_army.core.model.params import Param, read_params
+from simian_army.core.plugins.ports.toxiproxy import PARAMS, check_toxics, toxic_params, toxics_from_params
+from simian_army.core.util.clock import wait_until
+from simian_army.core.util.errors import Lacking, Refused
+from simian_army.core.util.values import replace
 from simian_army.faults.kubernetes.common.base import allow, expect_host_name
 from simian_army.faults.kubernetes.common.created_object import CreatedObject
 from simian_army.faults.kubernetes.common.field_change import FieldChange, owners_from_undo, owners_to_undo

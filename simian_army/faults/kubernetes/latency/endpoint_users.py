@@ -20,12 +20,12 @@ import json
 from collections.abc import Iterable, Iterator, Mapping, Sequence
 from typing import Any
 
-from simian_army.core.errors import Forbidden, PlatformError
-from simian_army.core.kubernetes.label_selectors import compile_selector
-from simian_army.core.model import Json
-from simian_army.core.ports.kubernetes import KubernetesServicePort
-from simian_army.core.printed_commands import simian
-from simian_army.core.values import Value
+from simian_army.core.model.entities import Json
+from simian_army.core.model.kubernetes.label_selectors import compile_selector
+from simian_army.core.plugins.ports.kubernetes import KubernetesServicePort
+from simian_army.core.util.errors import Forbidden, PlatformError
+from simian_army.core.util.printed_commands import simian
+from simian_army.core.util.values import Value
 from simian_army.faults.kubernetes.common.base import allow
 from simian_army.faults.kubernetes.common.objects import items_at, value_at
 from simian_army.faults.kubernetes.latency.sticky_sessions import (

@@ -4,12 +4,12 @@ from __future__ import annotations
 
 from collections.abc import Callable, Iterator, Sequence
 
-from simian_army.core.callers import callers_of
-from simian_army.core.errors import PlatformError, Refused
-from simian_army.core.kubernetes.label_selectors import Labels
-from simian_army.core.model import Fault, Json
-from simian_army.core.ports.kubernetes import KubernetesProxyPodPort
-from simian_army.core.values import Value, replace
+from simian_army.core.model.callers import callers_of
+from simian_army.core.model.entities import Fault, Json
+from simian_army.core.model.kubernetes.label_selectors import Labels
+from simian_army.core.plugins.ports.kubernetes import KubernetesProxyPodPort
+from simian_army.core.util.errors import PlatformError, Refused
+from simian_army.core.util.values import Value, replace
 from simian_army.faults.kubernetes.common.created_object import MANAGED
 from simian_army.faults.kubernetes.common.objects import value_at
 from simian_army.faults.kubernetes.latency.policy_rules import (

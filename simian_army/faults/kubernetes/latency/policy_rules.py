@@ -7,9 +7,9 @@ from collections.abc import Sequence
 from ipaddress import IPv4Network, IPv6Network, ip_network
 from typing import Literal
 
-from simian_army.core.kubernetes.label_selectors import Labels, compile_selector, selector_implies
-from simian_army.core.model import Json
-from simian_army.core.values import Value, replace
+from simian_army.core.model.entities import Json
+from simian_army.core.model.kubernetes.label_selectors import Labels, compile_selector, selector_implies
+from simian_army.core.util.values import Value, replace
 from simian_army.faults.kubernetes.common.objects import items_at
 from simian_army.faults.kubernetes.common.pods import policy_selects, policy_types
 

@@ -11,11 +11,11 @@ import ssl
 from collections.abc import Callable, Iterator, Mapping, Sequence
 from contextlib import suppress
 
-from simian_army.core.errors import Refused
-from simian_army.core.kubernetes.services import BLOCKING_SERVERS
-from simian_army.core.model import Fault, Json
-from simian_army.core.params import Param
-from simian_army.core.values import replace
+from simian_army.core.model.entities import Fault, Json
+from simian_army.core.model.kubernetes.services import BLOCKING_SERVERS
+from simian_army.core.model.params import Param
+from simian_army.core.util.errors import Refused
+from simian_army.core.util.values import replace
 from simian_army.faults.kubernetes.common.objects import items_at, value_at
 from simian_army.faults.kubernetes.common.pods import is_ready
 from simian_army.faults.kubernetes.common.service_ports import target_port

@@ -7,12 +7,12 @@ from typing import Any
 
 import msgspec
 
-from simian_army.core.conversion import create_decoder
-from simian_army.core.kubernetes.containers import restricted_context
-from simian_army.core.model import Json
-from simian_army.core.ports.kubernetes import ProxyPodSettings
-from simian_army.core.targets import OPT_OUT
-from simian_army.core.values import Value
+from simian_army.core.model.entities import Json
+from simian_army.core.model.kubernetes.containers import restricted_context
+from simian_army.core.model.targets import OPT_OUT
+from simian_army.core.plugins.ports.kubernetes import ProxyPodSettings
+from simian_army.core.util.conversion import create_decoder
+from simian_army.core.util.values import Value
 from simian_army.faults.kubernetes.common.created_object import MANAGED
 from simian_army.faults.kubernetes.common.objects import items_at
 from simian_army.faults.kubernetes.common.pods import USER

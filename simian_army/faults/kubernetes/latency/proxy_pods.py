@@ -12,15 +12,15 @@ from typing import Any
 
 import msgspec
 
-from simian_army.core.conversion import create_decoder
-from simian_army.core.errors import PlatformError, Refused, SimianError
-from simian_army.core.kubernetes.label_selectors import selector_to_query
-from simian_army.core.kubernetes.rules import parse_quantity
-from simian_army.core.marks import CREATED_FOR, created_object_name, to_text
-from simian_army.core.model import Fault, Json, Mark, Target
-from simian_army.core.ports.kubernetes import KubernetesNearPort, KubernetesProxyPodPort
-from simian_army.core.targets import OPT_OUT
-from simian_army.core.values import Value, replace
+from simian_army.core.model.entities import Fault, Json, Mark, Target
+from simian_army.core.model.kubernetes.label_selectors import selector_to_query
+from simian_army.core.model.kubernetes.rules import parse_quantity
+from simian_army.core.model.marks import CREATED_FOR, created_object_name, to_text
+from simian_army.core.model.targets import OPT_OUT
+from simian_army.core.plugins.ports.kubernetes import KubernetesNearPort, KubernetesProxyPodPort
+from simian_army.core.util.conversion import create_decoder
+from simian_army.core.util.errors import PlatformError, Refused, SimianError
+from simian_army.core.util.values import Value, replace
 from simian_army.faults.kubernetes.common.base import allow
 from simian_army.faults.kubernetes.common.created_object import MANAGED
 from simian_army.faults.kubernetes.common.objects import is_terminating, items_at, value_at

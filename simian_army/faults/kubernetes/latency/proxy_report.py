@@ -6,8 +6,8 @@ from collections.abc import Callable, Iterator, Mapping, Sequence
 from datetime import datetime, timedelta
 from typing import Any
 
-from simian_army.core.model import ABORTED, Evidence
-from simian_army.core.reasons import Code
+from simian_army.core.model.entities import ABORTED, Evidence
+from simian_army.core.model.reasons import Code
 from simian_army.faults.kubernetes.latency.probes import why_no_greeting
 from simian_army.faults.kubernetes.latency.proxy_manifests import COUNT
 from simian_army.faults.kubernetes.latency.proxy_pods import Reports

@@ -6,12 +6,18 @@ from collections.abc import Callable, Iterator
 from contextlib import suppress
 from typing import Any
 
-from simian_army.core.clock import wait_until
-from simian_army.core.errors import PlatformError, Refused
-from simian_army.core.kubernetes.label_selectors import selector_to_query
-from simian_army.core.model import Fault, Json, Mark, Selector
-from simian_army.core.params import Param, read_params
-from simian_army.core.ports.toxiproxy import PARAMS, amounts_from_params, check_toxics, toxic_params, toxics_from_params
+from simian_army.core.model.entities import Fault, Json, Mark, Selector
+from simian_army.core.model.kubernetes.label_selectors import selector_to_query
+from simian_army.core.model.params import Param, read_params
+from simian_army.core.plugins.ports.toxiproxy import (
+    PARAMS,
+    amounts_from_params,
+    check_toxics,
+    toxic_params,
+    toxics_from_params,
+)
+from simian_army.core.util.clock import wait_until
+from simian_army.core.util.errors import PlatformError, Refused
 from simian_army.faults.kubernetes.common.base import allow
 from simian_army.faults.kubernetes.common.field_change import FieldChange, owners_from_undo, owners_to_undo
 from simian_army.faults.kubernetes.common.objects import items_at, read_unmarked, value_at

@@ -5,13 +5,13 @@ from __future__ import annotations
 from collections.abc import Iterator, Mapping, Sequence
 from contextlib import suppress
 
-from simian_army.core.errors import PlatformError, Refused
-from simian_army.core.kubernetes.containers import MESH_PROXIES
-from simian_army.core.kubernetes.label_selectors import selector_to_query
-from simian_army.core.kubernetes.services import routing_services
-from simian_army.core.model import Fault, Json
-from simian_army.core.ports.kubernetes import KubernetesProxyPodPort
-from simian_army.core.text import maybe_quoted
+from simian_army.core.model.entities import Fault, Json
+from simian_army.core.model.kubernetes.containers import MESH_PROXIES
+from simian_army.core.model.kubernetes.label_selectors import selector_to_query
+from simian_army.core.model.kubernetes.services import routing_services
+from simian_army.core.plugins.ports.kubernetes import KubernetesProxyPodPort
+from simian_army.core.util.errors import PlatformError, Refused
+from simian_army.core.util.text import maybe_quoted
 from simian_army.faults.kubernetes.common.base import LIST_EXTENSIONS, allow
 from simian_army.faults.kubernetes.common.objects import expect_unmarked, is_terminating, items_at, value_at
 from simian_army.faults.kubernetes.common.pods import is_in_ambient_mesh, is_ready

@@ -11,8 +11,8 @@ from __future__ import annotations
 
 from collections.abc import Iterator, Mapping, Sequence
 
-from simian_army.core.model import Json
-from simian_army.core.values import Value
+from simian_army.core.model.entities import Json
+from simian_army.core.util.values import Value
 from simian_army.faults.kubernetes.common.objects import items_at, paths_to, value_at
 
 

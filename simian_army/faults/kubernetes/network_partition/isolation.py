@@ -7,11 +7,11 @@ from collections.abc import Iterator, Mapping, Sequence
 from contextlib import suppress
 from typing import Any
 
-from simian_army.core.errors import PlatformError, Refused
-from simian_army.core.kubernetes.label_selectors import KEY, VALUE
-from simian_army.core.model import Evidence, Fault, Json
-from simian_army.core.ports.kubernetes import KubernetesCreatePort
-from simian_army.core.values import Value
+from simian_army.core.model.entities import Evidence, Fault, Json
+from simian_army.core.model.kubernetes.label_selectors import KEY, VALUE
+from simian_army.core.plugins.ports.kubernetes import KubernetesCreatePort
+from simian_army.core.util.errors import PlatformError, Refused
+from simian_army.core.util.values import Value
 from simian_army.faults.kubernetes.common.pods import policy_selects, policy_types
 
 DIRECTIONS = {"ingress": ("Ingress",), "egress": ("Egress",), "both": ("Ingress", "Egress")}

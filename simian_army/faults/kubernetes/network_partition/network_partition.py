@@ -4,12 +4,12 @@ from __future__ import annotations
 
 from typing import Any
 
-from simian_army.core.errors import NOTHING_CHANGED, Refused
-from simian_army.core.model import Evidence, Fault, Json, Mark
-from simian_army.core.params import Param, read_params
-from simian_army.core.pass_criteria import PassCriteria
-from simian_army.core.ports.kubernetes import KubernetesCreatePort
-from simian_army.core.values import replace
+from simian_army.core.evidence.pass_criteria import PassCriteria
+from simian_army.core.model.entities import Evidence, Fault, Json, Mark
+from simian_army.core.model.params import Param, read_params
+from simian_army.core.plugins.ports.kubernetes import KubernetesCreatePort
+from simian_army.core.util.errors import NOTHING_CHANGED, Refused
+from simian_army.core.util.values import replace
 from simian_army.faults.kubernetes.common.base import KubernetesFault, allow
 from simian_army.faults.kubernetes.common.created_object import CreatedObject
 from simian_army.faults.kubernetes.common.objects import expect_unmarked, read_pod, value_at

@@ -7,14 +7,14 @@ from datetime import datetime, timedelta
 from itertools import filterfalse
 from typing import ClassVar
 
-from simian_army.core import marks
-from simian_army.core.errors import NOTHING_CHANGED, Conflict, Forbidden, NotYet, Refused, Unknown
-from simian_army.core.kubernetes.services import routing_services
-from simian_army.core.model import ABORTED, COMPLETED, Evidence, Fault, Json, Mark
-from simian_army.core.packets import INTERRUPTED, PacketCounters
-from simian_army.core.params import read_params
-from simian_army.core.ports.kubernetes import KubernetesInjectorPort
-from simian_army.core.text import counted
+from simian_army.core.evidence.packets import INTERRUPTED, PacketCounters
+from simian_army.core.model import marks
+from simian_army.core.model.entities import ABORTED, COMPLETED, Evidence, Fault, Json, Mark
+from simian_army.core.model.kubernetes.services import routing_services
+from simian_army.core.model.params import read_params
+from simian_army.core.plugins.ports.kubernetes import KubernetesInjectorPort
+from simian_army.core.util.errors import NOTHING_CHANGED, Conflict, Forbidden, NotYet, Refused, Unknown
+from simian_army.core.util.text import counted
 from simian_army.faults.kubernetes.common.base import KubernetesFault, allow
 from simian_army.faults.kubernetes.common.objects import is_terminating, read_unmarked, value_at
 from simian_army.faults.kubernetes.common.pods import is_ready

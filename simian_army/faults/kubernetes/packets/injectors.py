@@ -7,11 +7,11 @@ from contextlib import suppress
 
 from msgspec import DecodeError
 
-from simian_army.core.conversion import decode
-from simian_army.core.errors import Conflict, Gone
-from simian_army.core.model import Json, Target
-from simian_army.core.ports.kubernetes import KubernetesInjectorPort
-from simian_army.core.values import Value
+from simian_army.core.model.entities import Json, Target
+from simian_army.core.plugins.ports.kubernetes import KubernetesInjectorPort
+from simian_army.core.util.conversion import decode
+from simian_army.core.util.errors import Conflict, Gone
+from simian_army.core.util.values import Value
 from simian_army.faults.kubernetes.common.objects import is_terminating, value_at
 from simian_army.faults.kubernetes.packets.manifest import CONTAINER
 from simian_army.injector.messages import LEASE, InjectorStatus

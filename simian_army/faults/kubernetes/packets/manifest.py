@@ -9,9 +9,9 @@ from typing import Any
 
 from msgspec import json, structs
 
-from simian_army.core.model import Json
-from simian_army.core.packets import InjectorSettings
-from simian_army.core.targets import OPT_OUT
+from simian_army.core.evidence.packets import InjectorSettings
+from simian_army.core.model.entities import Json
+from simian_army.core.model.targets import OPT_OUT
 from simian_army.faults.kubernetes.common.created_object import MANAGED
 from simian_army.faults.kubernetes.common.objects import items_at, value_at
 from simian_army.faults.kubernetes.packets.refusals import tcp_ports

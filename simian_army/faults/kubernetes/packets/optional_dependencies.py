@@ -4,10 +4,10 @@ from __future__ import annotations
 
 from collections.abc import Mapping, Sequence
 
-from simian_army.core.model import Json
-from simian_army.core.outbound import PORTS_BY_NAME, describe_port
-from simian_army.core.text import join_first
-from simian_army.core.values import Value
+from simian_army.core.model.entities import Json
+from simian_army.core.model.outbound_ports import PORTS_BY_NAME, describe_port
+from simian_army.core.util.text import join_first
+from simian_army.core.util.values import Value
 from simian_army.faults.kubernetes.common.objects import items_at, value_at
 from simian_army.platforms.kubernetes.declared_dependencies import (
     DECLARATIONS,

@@ -8,15 +8,15 @@ from ipaddress import ip_interface
 
 from msgspec import structs
 
-from simian_army.core.errors import Forbidden, Lacking, Refused
-from simian_army.core.kubernetes.services import routing_services
-from simian_army.core.model import Fault, Json
-from simian_army.core.outbound import LOCK_FREE_PORTS, PORTS_BY_NAME, describe_port, parse_port
-from simian_army.core.packets import PacketCounters, parse_network
-from simian_army.core.params import Param, ParamProblem, read_params
-from simian_army.core.pass_criteria import PassCriteria
-from simian_army.core.text import quoted, suggest
-from simian_army.core.values import replace
+from simian_army.core.evidence.packets import PacketCounters, parse_network
+from simian_army.core.evidence.pass_criteria import PassCriteria
+from simian_army.core.model.entities import Fault, Json
+from simian_army.core.model.kubernetes.services import routing_services
+from simian_army.core.model.outbound_ports import LOCK_FREE_PORTS, PORTS_BY_NAME, describe_port, parse_port
+from simian_army.core.model.params import Param, ParamProblem, read_params
+from simian_army.core.util.errors import Forbidden, Lacking, Refused
+from simian_army.core.util.text import quoted, suggest
+from simian_army.core.util.values import replace
 from simian_army.faults.kubernetes.common.base import allow
 from simian_army.faults.kubernetes.common.objects import items_at, value_at
 from simian_army.faults.kubernetes.packets.base import PodPacketFault

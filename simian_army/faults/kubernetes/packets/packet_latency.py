@@ -5,13 +5,13 @@ from __future__ import annotations
 from collections.abc import Sequence
 from datetime import datetime, timedelta
 
-from simian_army.core.errors import Refused
+from simian_army.core.evidence.pass_criteria import PassCriteria
 from simian_army.core.fault_options import NOBODY
-from simian_army.core.kubernetes.label_selectors import selector_to_query
-from simian_army.core.model import Fault, Json, Selector, Target
-from simian_army.core.params import MILLISECONDS, Param, read_params
-from simian_army.core.pass_criteria import PassCriteria
-from simian_army.core.values import replace
+from simian_army.core.model.entities import Fault, Json, Selector, Target
+from simian_army.core.model.kubernetes.label_selectors import selector_to_query
+from simian_army.core.model.params import MILLISECONDS, Param, read_params
+from simian_army.core.util.errors import Refused
+from simian_army.core.util.values import replace
 from simian_army.faults.kubernetes.common.base import LIST_EXTENSIONS, allow
 from simian_army.faults.kubernetes.packets.base import PacketFault
 from simian_army.faults.kubernetes.packets.manifest import START_WITHIN, delay_specs

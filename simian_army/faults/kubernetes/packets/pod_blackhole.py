@@ -4,9 +4,9 @@ from __future__ import annotations
 
 from datetime import timedelta
 
-from simian_army.core.model import Fault
-from simian_army.core.params import Param, read_params
-from simian_army.core.pass_criteria import PassCriteria
+from simian_army.core.evidence.pass_criteria import PassCriteria
+from simian_army.core.model.entities import Fault
+from simian_army.core.model.params import Param, read_params
 from simian_army.faults.kubernetes.common.base import allow
 from simian_army.faults.kubernetes.packets.base import PodPacketFault
 

@@ -4,10 +4,10 @@ from __future__ import annotations
 
 from collections.abc import Sequence
 
-from simian_army.core.kubernetes.label_selectors import selector_to_query
-from simian_army.core.kubernetes.services import named_ports_of, resolve_port, selector_of
-from simian_army.core.model import Json
-from simian_army.core.ports.kubernetes import KubernetesServicePort
+from simian_army.core.model.entities import Json
+from simian_army.core.model.kubernetes.label_selectors import selector_to_query
+from simian_army.core.model.kubernetes.services import named_ports_of, resolve_port, selector_of
+from simian_army.core.plugins.ports.kubernetes import KubernetesServicePort
 from simian_army.faults.kubernetes.common.objects import is_terminating, items_at, value_at
 from simian_army.faults.kubernetes.common.pods import is_in_ambient_mesh
 from simian_army.platforms.kubernetes.pod_states import containers_of

@@ -5,9 +5,9 @@ from __future__ import annotations
 from collections.abc import Collection, Iterator, Sequence
 from typing import Any, ClassVar
 
-from simian_army.core.errors import Refused
-from simian_army.core.model import Fault, Json
-from simian_army.core.ports.kubernetes import KubernetesNearPort
+from simian_army.core.model.entities import Fault, Json
+from simian_army.core.plugins.ports.kubernetes import KubernetesNearPort
+from simian_army.core.util.errors import Refused
 from simian_army.faults.kubernetes.common.objects import items_at, value_at
 from simian_army.faults.kubernetes.route_fault.routes import (
     ROUTE_KINDS,

@@ -5,14 +5,14 @@ from __future__ import annotations
 from collections.abc import Iterator, Mapping, Sequence
 from contextlib import suppress
 
-from simian_army.core import marks
-from simian_army.core.errors import Conflict, Refused, SimianError
 from simian_army.core.fault_options import NOBODY
-from simian_army.core.model import Evidence, Fault, Json, Mark, Target
-from simian_army.core.params import Param, read_params
-from simian_army.core.ports.kubernetes import KubernetesNearPort
-from simian_army.core.protocols import BlastRadius
-from simian_army.core.text import counted, whole_number
+from simian_army.core.model import marks
+from simian_army.core.model.entities import Evidence, Fault, Json, Mark, Target
+from simian_army.core.model.params import Param, read_params
+from simian_army.core.plugins.ports.kubernetes import KubernetesNearPort
+from simian_army.core.plugins.protocols import BlastRadius
+from simian_army.core.util.errors import Conflict, Refused, SimianError
+from simian_army.core.util.text import counted, whole_number
 from simian_army.faults.kubernetes.common.base import KubernetesFault, allow
 from simian_army.faults.kubernetes.common.field_change import OWNERS, owners_from_undo, owners_to_undo
 from simian_army.faults.kubernetes.common.field_owners import restore_owners

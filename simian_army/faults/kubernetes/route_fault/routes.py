@@ -8,11 +8,11 @@ from __future__ import annotations
 from collections.abc import Collection, Iterable, Iterator, Sequence
 from typing import Any, ClassVar
 
-from simian_army.core.errors import Refused
-from simian_army.core.kubernetes.label_selectors import selector_to_query
-from simian_army.core.model import Fault, Json, Selector
-from simian_army.core.ports.kubernetes import KubernetesNearPort
-from simian_army.core.values import Value
+from simian_army.core.model.entities import Fault, Json, Selector
+from simian_army.core.model.kubernetes.label_selectors import selector_to_query
+from simian_army.core.plugins.ports.kubernetes import KubernetesNearPort
+from simian_army.core.util.errors import Refused
+from simian_army.core.util.values import Value
 from simian_army.faults.kubernetes.common.objects import expect_unmarked, items_at, value_at
 
 ROUTE_KINDS = ("httproute", "grpcroute")

@@ -10,11 +10,11 @@ import hmac
 import re
 from typing import TYPE_CHECKING
 
-from simian_army.core.model import Mark, Selector, Target
-from simian_army.core.ports.kubernetes import SecretsPort
-from simian_army.core.printed_commands import kubectl
-from simian_army.core.targets import annotation_key
-from simian_army.core.values import Value
+from simian_army.core.model.entities import Mark, Selector, Target
+from simian_army.core.model.targets import annotation_key
+from simian_army.core.plugins.ports.kubernetes import SecretsPort
+from simian_army.core.util.printed_commands import kubectl
+from simian_army.core.util.values import Value
 from simian_army.faults.kubernetes.common.objects import value_at
 
 if TYPE_CHECKING:

@@ -5,8 +5,11 @@ from __future__ import annotations
 import base64
 import json
 
-from simian_army.core import marks
-from simian_army.core.errors import (
+from simian_army.core.model import marks
+from simian_army.core.model.entities import Evidence, Fault, Json, Mark
+from simian_army.core.model.reasons import Code
+from simian_army.core.plugins.ports.kubernetes import KubernetesSecretPort
+from simian_army.core.util.errors import (
     NOTHING_CHANGED,
     Conflict,
     PlatformError,
@@ -14,10 +17,7 @@ from simian_army.core.errors import (
     SimianError,
     Unknown,
 )
-from simian_army.core.model import Evidence, Fault, Json, Mark
-from simian_army.core.ports.kubernetes import KubernetesSecretPort
-from simian_army.core.reasons import Code
-from simian_army.core.values import replace
+from simian_army.core.util.values import replace
 from simian_army.faults.kubernetes.common.base import allow
 from simian_army.faults.kubernetes.common.field_change import (
     OWNERS,

@@ -8,11 +8,11 @@ import typer
 
 from simian_army.actions.open_days import open_days
 from simian_army.app.context import Context, open_context, read_config_for_revert
-from simian_army.core.errors import Refused, UsageError
-from simian_army.core.events import Phase
-from simian_army.core.printed_commands import simian
-from simian_army.core.text import suggest_or_list
-from simian_army.core.threads import stop_on_signals
+from simian_army.core.events.event import Phase
+from simian_army.core.util.errors import Refused, UsageError
+from simian_army.core.util.printed_commands import simian
+from simian_army.core.util.text import suggest_or_list
+from simian_army.core.util.threads import stop_on_signals
 from simian_army.features.gameday.cli.screen import Screen
 from simian_army.features.gameday.cli.seat import watch_day
 from simian_army.features.gameday.control import OrderRequest, give_order

@@ -13,13 +13,13 @@ import typer
 from simian_army.agent.game_day_steps import GameDayPlan
 from simian_army.app.context import open_context, read_config
 from simian_army.config.gameday import load_gameday
-from simian_army.core.durations import parse_duration
-from simian_army.core.errors import LedgerError, UsageError
 from simian_army.core.fault_options import LONGEST_HOLD
-from simian_army.core.remote_user import remote_user
-from simian_army.core.text import span
-from simian_army.core.threads import in_background, stop_on_signals
-from simian_army.core.values import replace
+from simian_army.core.util.durations import parse_duration
+from simian_army.core.util.errors import LedgerError, UsageError
+from simian_army.core.util.remote_user import remote_user
+from simian_army.core.util.text import span
+from simian_army.core.util.threads import in_background, stop_on_signals
+from simian_army.core.util.values import replace
 from simian_army.features.gameday.build import known_names
 from simian_army.features.gameday.cli.screen import Screen
 from simian_army.features.gameday.cli.seat import Seat, watch_day

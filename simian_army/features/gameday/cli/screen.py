@@ -16,10 +16,10 @@ from msgspec import Struct, field
 
 from simian_army.actions.report import read_views
 from simian_army.app.context import Context
-from simian_army.core.events import AuditEvent, Phase
-from simian_army.core.payloads.game_days import DayStartData, GameDayData, NoteData, StepEndData, WaitData
-from simian_army.core.printed_commands import simian
-from simian_army.core.values import replace
+from simian_army.core.events.event import AuditEvent, Phase
+from simian_army.core.events.payloads.game_days import DayStartData, GameDayData, NoteData, StepEndData, WaitData
+from simian_army.core.util.printed_commands import simian
+from simian_army.core.util.values import replace
 from simian_army.features.gameday.follower import Follower
 from simian_army.features.gameday.json_output import report
 from simian_army.features.gameday.report import read_report

@@ -15,9 +15,9 @@ from msgspec import Struct
 
 from simian_army.actions.open_days import how_to_go_on, how_to_resume
 from simian_army.app.day_locks import RENEW_EVERY
-from simian_army.core.errors import LedgerError, SimianError
-from simian_army.core.ledger_outage import LedgerOutage, ledger_gone
-from simian_army.core.printed_commands import simian
+from simian_army.core.events.ledger_outage import LedgerOutage, ledger_gone
+from simian_army.core.util.errors import LedgerError, SimianError
+from simian_army.core.util.printed_commands import simian
 from simian_army.features.gameday.cli.screen import Screen
 from simian_army.features.gameday.control import OrderRequest, give_order, offers
 from simian_army.features.gameday.follower import Follower

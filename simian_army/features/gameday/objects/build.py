@@ -17,9 +17,9 @@ from simian_army.config.changes import SecretReader
 from simian_army.config.gameday_objects import KEY
 from simian_army.config.gameday_spec import read_spec
 from simian_army.config.model import LocatedError
-from simian_army.core.model import Target
-from simian_army.core.text import join_first, one_line
-from simian_army.core.values import Value, replace
+from simian_army.core.model.entities import Target
+from simian_army.core.util.text import join_first, one_line
+from simian_army.core.util.values import Value, replace
 from simian_army.features.gameday.build import find_later_releases, known_names, open_monitors
 from simian_army.features.gameday.executors import LocalExecutor
 from simian_army.features.gameday.leader import DayLeader, DayOptions, RunnerDependencies

@@ -16,11 +16,11 @@ from msgspec import Struct, field
 from msgspec.structs import replace
 
 from simian_army.config.gameday_status import OrderStatus, Status
-from simian_army.core.clock import Clock
-from simian_army.core.errors import Conflict, Gone, PlatformError, SimianError
-from simian_army.core.log import warn
-from simian_army.core.text import counted
-from simian_army.core.values import Value
+from simian_army.core.util.clock import Clock
+from simian_army.core.util.errors import Conflict, Gone, PlatformError, SimianError
+from simian_army.core.util.log import warn
+from simian_army.core.util.text import counted
+from simian_army.core.util.values import Value
 from simian_army.engine.context import EngineContext
 from simian_army.features.gameday.log import GameDayLog
 from simian_army.features.gameday.objects import status as statuses

@@ -18,16 +18,16 @@ from msgspec import Struct, field
 from simian_army.agent.game_day_steps import GameDayPlan, Step
 from simian_army.agent.temporary_monkeys import monkey_for_step
 from simian_army.app.day_locks import DayLocks
-from simian_army.core.backends import HaltSwitch
-from simian_army.core.errors import LedgerError, SimianError, UsageError
-from simian_army.core.log import warn
-from simian_army.core.patterns import matches_patterns
-from simian_army.core.printed_commands import for_others
-from simian_army.core.protocols import ConfiguredMonkey
-from simian_army.core.reasons import Code
-from simian_army.core.text import one_line
-from simian_army.core.threads import in_background
-from simian_army.core.values import Value, replace
+from simian_army.core.events.backends import HaltSwitch
+from simian_army.core.model.reasons import Code
+from simian_army.core.plugins.protocols import ConfiguredMonkey
+from simian_army.core.util.errors import LedgerError, SimianError, UsageError
+from simian_army.core.util.log import warn
+from simian_army.core.util.patterns import matches_patterns
+from simian_army.core.util.printed_commands import for_others
+from simian_army.core.util.text import one_line
+from simian_army.core.util.threads import in_background
+from simian_army.core.util.values import Value, replace
 from simian_army.engine.find import find_and_warn, find_selected
 from simian_army.features.gameday.control import OrderRequest, give_order
 from simian_army.features.gameday.log import GameDayLog

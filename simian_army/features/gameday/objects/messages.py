@@ -10,9 +10,9 @@ from __future__ import annotations
 from collections.abc import Collection, Iterator, Mapping
 
 from simian_army.app.guard_tables import GUARD_OPTIONS, GUARD_TEXTS
-from simian_army.core.printed_commands import without_context
-from simian_army.core.reasons import Code, Reason
-from simian_army.core.text import join_first, one_line
+from simian_army.core.model.reasons import Code, Reason
+from simian_army.core.util.printed_commands import without_context
+from simian_army.core.util.text import join_first, one_line
 from simian_army.engine.check import NAMESPACE
 from simian_army.results.denials import NAMED, not_eligible, refusals
 from simian_army.results.game_days import (

@@ -5,7 +5,7 @@ from __future__ import annotations
 from collections.abc import Mapping
 
 from simian_army.agent.game_day_steps import Step
-from simian_army.core.values import Value
+from simian_army.core.util.values import Value
 from simian_army.scheduler.fire_times import Schedule
 
 

@@ -10,10 +10,10 @@ from __future__ import annotations
 from hashlib import sha256
 
 from simian_army.app.day_locks import DayLocks
-from simian_army.core.errors import Refused
-from simian_army.core.printed_commands import kubectl, without_context
-from simian_army.core.text import whole_number
-from simian_army.core.values import Value
+from simian_army.core.util.errors import Refused
+from simian_army.core.util.printed_commands import kubectl, without_context
+from simian_army.core.util.text import whole_number
+from simian_army.core.util.values import Value
 from simian_army.features.gameday.control import OrderRequest, give_order, offers
 from simian_army.features.gameday.log import GameDayLog
 from simian_army.platforms.kubernetes.game_days import ORDER, GameDayObject

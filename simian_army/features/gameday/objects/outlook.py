@@ -9,7 +9,7 @@ from msgspec import Struct
 from msgspec.structs import replace
 
 from simian_army.config.gameday_status import OrderStatus, Status
-from simian_army.core.values import Value
+from simian_army.core.util.values import Value
 from simian_army.features.gameday.objects.days import DueDay
 from simian_army.features.gameday.objects.model import Spec
 from simian_army.features.gameday.objects.orders import StartOrder, is_held_back, release_command

@@ -10,11 +10,11 @@ from datetime import datetime, timedelta
 
 from msgspec import Struct, field
 
-from simian_army.core.backends import Ledger
-from simian_army.core.errors import AlreadyThere
-from simian_army.core.events import EventFactory, Phase
-from simian_army.core.payloads.runs import SkipData
-from simian_army.core.values import Value
+from simian_army.core.events.backends import Ledger
+from simian_army.core.events.event import EventFactory, Phase
+from simian_army.core.events.payloads.runs import SkipData
+from simian_army.core.util.errors import AlreadyThere
+from simian_army.core.util.values import Value
 from simian_army.platforms.kubernetes.game_days import GameDayObject
 
 PREFIX = "gameday-object/"

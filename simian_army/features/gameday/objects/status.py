@@ -10,13 +10,13 @@ import msgspec
 from msgspec.structs import replace
 
 from simian_army.config.gameday_status import Condition, Phase, Status, StepStatus
-from simian_army.core.backends import Ledger
-from simian_army.core.conversion import convert, decode
-from simian_army.core.events import Phase as EventPhase
-from simian_army.core.model import Json
-from simian_army.core.printed_commands import with_plugin, without_context
-from simian_army.core.reasons import Code
-from simian_army.core.text import one_line
+from simian_army.core.events.backends import Ledger
+from simian_army.core.events.event import Phase as EventPhase
+from simian_army.core.model.entities import Json
+from simian_army.core.model.reasons import Code
+from simian_army.core.util.conversion import convert, decode
+from simian_army.core.util.printed_commands import with_plugin, without_context
+from simian_army.core.util.text import one_line
 from simian_army.features.gameday.objects.messages import (
     LONGEST,
     SEE_WHO,

@@ -8,8 +8,8 @@ from contextlib import closing, contextmanager
 from functools import cache
 from pathlib import Path
 
-from simian_army.core.resilience.names import COMPOSE_KIND
-from simian_army.core.values import replace
+from simian_army.core.model.resilience.names import COMPOSE_KIND
+from simian_army.core.util.values import replace
 from simian_army.features.resilience.actions.options import check_options, check_probes
 from simian_army.features.resilience.actions.settings import read_exemptions, read_settings
 from simian_army.features.resilience.planning.options import TestOptions

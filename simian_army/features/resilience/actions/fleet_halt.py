@@ -7,9 +7,9 @@ from contextlib import closing
 from typing import TYPE_CHECKING
 
 from simian_army.app.cluster import cluster_settings
-from simian_army.core.clock import SystemClock
-from simian_army.core.errors import Forbidden, PlatformError
-from simian_army.core.resilience.model import Detail
+from simian_army.core.model.resilience.model import Detail
+from simian_army.core.util.clock import SystemClock
+from simian_army.core.util.errors import Forbidden, PlatformError
 from simian_army.platforms.kubernetes.halts import HaltAnnotations
 
 if TYPE_CHECKING:

@@ -6,8 +6,8 @@ import shlex
 from collections.abc import Sequence
 from shutil import which
 
-from simian_army.core.errors import UsageError
-from simian_army.core.text import quoted
+from simian_army.core.util.errors import UsageError
+from simian_army.core.util.text import quoted
 from simian_army.features.resilience.planning.options import TestOptions
 
 _SHELL_OPERATORS = frozenset({"&&", "||", "|", ";", "&", "<", ">", ">>", "2>&1"})

@@ -7,9 +7,9 @@ from datetime import datetime
 from pathlib import Path
 
 from simian_army.app.context import actor
-from simian_army.core.resilience.model import ResilienceReport
-from simian_army.core.resilience.names import SCOPE
-from simian_army.core.subjects import Location
+from simian_army.core.model.resilience.model import ResilienceReport
+from simian_army.core.model.resilience.names import SCOPE
+from simian_army.core.model.tested_workloads import Location
 from simian_army.report.model import STATUS_OF_KIND, LedgerRows, Project, Report, Section, TestedWorkload
 from simian_army.report.runs import as_check, with_result
 from simian_army.results.explanation import Advice

@@ -9,12 +9,12 @@ from collections.abc import Callable, Iterator
 from contextlib import contextmanager
 from pathlib import Path
 
-from simian_army.core.clock import Clock
-from simian_army.core.errors import Refused, UsageError
-from simian_army.core.resilience.model import Detail, OpeningNote, ResilienceReport
-from simian_army.core.resilience.names import SCOPE
-from simian_army.core.threads import stop_on_signals
-from simian_army.core.values import Value, replace
+from simian_army.core.model.resilience.model import Detail, OpeningNote, ResilienceReport
+from simian_army.core.model.resilience.names import SCOPE
+from simian_army.core.util.clock import Clock
+from simian_army.core.util.errors import Refused, UsageError
+from simian_army.core.util.threads import stop_on_signals
+from simian_army.core.util.values import Value, replace
 from simian_army.features.resilience.actions.compose import prepare_compose
 from simian_army.features.resilience.actions.helper_commands import check_login
 from simian_army.features.resilience.actions.local_report import build_report, read_project

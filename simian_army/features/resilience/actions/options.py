@@ -4,11 +4,11 @@ from __future__ import annotations
 
 from collections.abc import Sequence
 
-from simian_army.core.durations import parse_duration
-from simian_army.core.errors import UsageError
-from simian_army.core.plugins import pick
-from simian_army.core.resilience.names import TEST_POD
-from simian_army.core.text import quoted
+from simian_army.core.model.resilience.names import TEST_POD
+from simian_army.core.plugins.discovery import pick
+from simian_army.core.util.durations import parse_duration
+from simian_army.core.util.errors import UsageError
+from simian_army.core.util.text import quoted
 from simian_army.features.resilience.planning.options import Routes, TestOptions
 from simian_army.features.resilience.planning.parameters import encode_options
 

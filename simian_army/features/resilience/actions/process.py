@@ -10,12 +10,12 @@ from pathlib import Path
 from random import SystemRandom
 from shutil import which
 
-from simian_army.core.errors import ConfigError, UsageError
-from simian_army.core.printed_commands import as_called
-from simian_army.core.resilience.discovery import Need
-from simian_army.core.resilience.names import KIND, TEST_VARIABLE
-from simian_army.core.text import join_first, quoted, whole_number
-from simian_army.core.values import replace
+from simian_army.core.model.resilience.discovery import Need
+from simian_army.core.model.resilience.names import KIND, TEST_VARIABLE
+from simian_army.core.util.errors import ConfigError, UsageError
+from simian_army.core.util.printed_commands import as_called
+from simian_army.core.util.text import join_first, quoted, whole_number
+from simian_army.core.util.values import replace
 from simian_army.features.resilience.actions.options import check_options, check_probes
 from simian_army.features.resilience.actions.repeats import typed_variables
 from simian_army.features.resilience.actions.settings import read_exemptions, read_settings

@@ -10,14 +10,14 @@ from typing import Literal
 from simian_army.app.cluster import kubernetes_of
 from simian_army.app.context import Context
 from simian_army.app.platforms import connect
-from simian_army.core.errors import Conflict, Forbidden, Gone, Refused, SimianError, Unknown
-from simian_army.core.events import AuditEvent, Phase
-from simian_army.core.model import Target
-from simian_army.core.payloads.faults import IntentData
-from simian_army.core.reasons import Code
-from simian_army.core.resilience.model import ResilienceReport
-from simian_army.core.text import one_line
-from simian_army.core.values import Value
+from simian_army.core.events.event import AuditEvent, Phase
+from simian_army.core.events.payloads.faults import IntentData
+from simian_army.core.model.entities import Target
+from simian_army.core.model.reasons import Code
+from simian_army.core.model.resilience.model import ResilienceReport
+from simian_army.core.util.errors import Conflict, Forbidden, Gone, Refused, SimianError, Unknown
+from simian_army.core.util.text import one_line
+from simian_army.core.util.values import Value
 from simian_army.platforms.kubernetes.facts import ANNOTATIONS, at
 from simian_army.platforms.kubernetes.health import motion
 from simian_army.platforms.kubernetes.kinds import PLATFORM

@@ -7,13 +7,13 @@ from __future__ import annotations
 
 from collections.abc import Callable, Iterator, Mapping, Sequence
 
-from simian_army.core.printed_commands import as_called
-from simian_army.core.resilience.experiments import Experiment
-from simian_army.core.resilience.model import ResilienceReport, ResilienceTest, Weakness
-from simian_army.core.resilience.names import SHUTDOWN
-from simian_army.core.resilience.routes import BODY, typed_requests
-from simian_army.core.resilience.settings import ResilienceSettings
-from simian_army.core.values import Value, replace
+from simian_army.core.model.resilience.experiments import Experiment
+from simian_army.core.model.resilience.model import ResilienceReport, ResilienceTest, Weakness
+from simian_army.core.model.resilience.names import SHUTDOWN
+from simian_army.core.model.resilience.routes import BODY, typed_requests
+from simian_army.core.model.resilience.settings import ResilienceSettings
+from simian_army.core.util.printed_commands import as_called
+from simian_army.core.util.values import Value, replace
 from simian_army.features.resilience.actions.retests import plan_retests, typed_addresses, with_used_dependencies
 from simian_army.features.resilience.planning.command_line import LOGIN, format_command
 from simian_army.features.resilience.planning.options import TestOptions

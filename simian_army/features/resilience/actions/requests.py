@@ -11,11 +11,11 @@ import re
 from collections.abc import Mapping, Sequence
 from pathlib import Path
 
-from simian_army.core.errors import UsageError
-from simian_army.core.resilience.masking import MASK
-from simian_army.core.resilience.routes import BODY, GET, MAX_BODY_BYTES, HttpRequest, names_of, pack_payloads
-from simian_army.core.text import decode, quoted
-from simian_army.core.values import replace
+from simian_army.core.model.resilience.masking import MASK
+from simian_army.core.model.resilience.routes import BODY, GET, MAX_BODY_BYTES, HttpRequest, names_of, pack_payloads
+from simian_army.core.util.errors import UsageError
+from simian_army.core.util.text import decode, quoted
+from simian_army.core.util.values import replace
 from simian_army.features.resilience.actions.options import check_options
 from simian_army.features.resilience.planning.options import Routes, TestOptions
 

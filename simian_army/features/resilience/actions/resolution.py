@@ -2,9 +2,9 @@
 
 from __future__ import annotations
 
-from simian_army.core.resilience.experiments import START, STOP, STOP_BUSY
-from simian_army.core.resilience.names import DEPENDENCY, SHUTDOWN, STARTUP
-from simian_army.core.values import replace
+from simian_army.core.model.resilience.experiments import START, STOP, STOP_BUSY
+from simian_army.core.model.resilience.names import DEPENDENCY, SHUTDOWN, STARTUP
+from simian_army.core.util.values import replace
 from simian_army.features.resilience.actions.requests import read_routes
 from simian_army.features.resilience.planning.options import TestOptions
 from simian_army.features.resilience.planning.selected_tests import tests_with

@@ -4,12 +4,12 @@ from __future__ import annotations
 
 from collections.abc import Iterable, Iterator, Mapping, Sequence
 
-from simian_army.core.resilience.experiments import Conditions, Experiment
-from simian_army.core.resilience.model import ResilienceTest
-from simian_army.core.resilience.names import SHUTDOWN
-from simian_army.core.resilience.routes import MAX_ROUTES, typed_requests
-from simian_army.core.resilience.settings import ResilienceSettings
-from simian_army.core.values import Value, replace
+from simian_army.core.model.resilience.experiments import Conditions, Experiment
+from simian_army.core.model.resilience.model import ResilienceTest
+from simian_army.core.model.resilience.names import SHUTDOWN
+from simian_army.core.model.resilience.routes import MAX_ROUTES, typed_requests
+from simian_army.core.model.resilience.settings import ResilienceSettings
+from simian_army.core.util.values import Value, replace
 from simian_army.features.resilience.planning.command_line import format_command
 from simian_army.features.resilience.planning.options import TestOptions
 from simian_army.results.resilience.closing import UNRECORDED

@@ -11,11 +11,11 @@ from simian_army.config.model import LocatedError
 from simian_army.config.reading import read_section
 from simian_army.config.resilience.section import ResilienceSection
 from simian_army.config.yaml_text import read_keys
-from simian_army.core.errors import ConfigError, UsageError
-from simian_army.core.model import Target
-from simian_army.core.resilience.names import SCOPE
-from simian_army.core.resilience.settings import ResilienceSettings
-from simian_army.core.values import replace
+from simian_army.core.model.entities import Target
+from simian_army.core.model.resilience.names import SCOPE
+from simian_army.core.model.resilience.settings import ResilienceSettings
+from simian_army.core.util.errors import ConfigError, UsageError
+from simian_army.core.util.values import replace
 from simian_army.features.resilience.planning.options import TestOptions
 from simian_army.features.resilience.registry import all_checks
 from simian_army.monkeys.conformity.exemptions import ANNOTATIONS, PREFIX, exemptions_on

@@ -9,11 +9,11 @@ from shutil import which
 from typing import NoReturn
 from urllib.parse import urlsplit
 
-from simian_army.core.errors import UsageError
-from simian_army.core.printed_commands import as_called
-from simian_army.core.resilience.addresses import SCHEME, parse_dependency
-from simian_army.core.text import quoted
-from simian_army.core.values import replace
+from simian_army.core.model.resilience.addresses import SCHEME, parse_dependency
+from simian_army.core.util.errors import UsageError
+from simian_army.core.util.printed_commands import as_called
+from simian_army.core.util.text import quoted
+from simian_army.core.util.values import replace
 from simian_army.features.resilience.planning.command_line import format_command, without_passwords
 from simian_army.features.resilience.planning.options import TestOptions
 from simian_army.features.resilience.replicas.local.addresses import LOOPBACK, Address

@@ -9,10 +9,10 @@ from simian_army.app.cluster import kubernetes_of
 from simian_army.app.context import Context
 from simian_army.app.platforms import connect
 from simian_army.app.resilience.weaknesses import find_tested, reassess
-from simian_army.core.errors import PlatformError
-from simian_army.core.resilience.experiments import Experiment
-from simian_army.core.resilience.model import ResilienceReport, ResilienceTest
-from simian_army.core.values import Value
+from simian_army.core.model.resilience.experiments import Experiment
+from simian_army.core.model.resilience.model import ResilienceReport, ResilienceTest
+from simian_army.core.util.errors import PlatformError
+from simian_army.core.util.values import Value
 from simian_army.features.resilience.actions.retests import Retest, plan_retests, with_used_dependencies
 from simian_army.features.resilience.planning.options import TestOptions
 from simian_army.results.readiness import read_weak_workloads

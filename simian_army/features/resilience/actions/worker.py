@@ -5,10 +5,10 @@ from __future__ import annotations
 import os
 from collections.abc import Callable
 
-from simian_army.core.clock import Clock
-from simian_army.core.errors import UsageError
-from simian_army.core.resilience.names import STARTUP
-from simian_army.core.values import replace
+from simian_army.core.model.resilience.names import STARTUP
+from simian_army.core.util.clock import Clock
+from simian_army.core.util.errors import UsageError
+from simian_army.core.util.values import replace
 from simian_army.features.resilience.actions.helper_commands import split_command
 from simian_army.features.resilience.actions.options import parse_seconds
 from simian_army.features.resilience.planning.jobs import JOB_TIMEOUT

@@ -16,14 +16,14 @@ from simian_army.agent.resilience import BY_COMMAND, monkey_for_test
 from simian_army.app.context import Context
 from simian_army.app.fleet import build_fleet
 from simian_army.config.yaml_text import documents
-from simian_army.core.errors import PlatformError, UsageError
-from simian_army.core.events import AuditEvent
-from simian_army.core.model import Decision, Fault
-from simian_army.core.payloads.fleet import RequestData
-from simian_army.core.resilience.model import VerifiedPatch
-from simian_army.core.resilience.names import TEST_POD
-from simian_army.core.targets import find_by_name
-from simian_army.core.values import replace
+from simian_army.core.events.event import AuditEvent
+from simian_army.core.events.payloads.fleet import RequestData
+from simian_army.core.model.entities import Decision, Fault
+from simian_army.core.model.resilience.model import VerifiedPatch
+from simian_army.core.model.resilience.names import TEST_POD
+from simian_army.core.model.targets import find_by_name
+from simian_army.core.util.errors import PlatformError, UsageError
+from simian_army.core.util.values import replace
 from simian_army.engine.decisions.advice import CommandBuilder, changes
 from simian_army.engine.screen import early_guards
 from simian_army.features.resilience.planning.options import TestOptions

@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from simian_army.core.resilience.names import SHUTDOWN
+from simian_army.core.model.resilience.names import SHUTDOWN
 from simian_army.features.resilience.planning.libraries import BULLMQ, CELERY, RQ
 from simian_army.features.resilience.verdicts.advice import Setting
 from simian_army.features.resilience.verdicts.check import Check, Verdict, failed, passed

@@ -2,9 +2,9 @@
 
 from __future__ import annotations
 
-from simian_army.core.resilience.names import DEPENDENCY
-from simian_army.core.resilience.nouns import Nouns
-from simian_army.core.values import replace
+from simian_army.core.model.resilience.names import DEPENDENCY
+from simian_army.core.model.resilience.nouns import Nouns
+from simian_army.core.util.values import replace
 from simian_army.features.resilience.observations.outage import Outage, Trait
 from simian_army.features.resilience.observations.timeline import Period
 from simian_army.features.resilience.planning.libraries import NODE_POSTGRES

@@ -5,8 +5,8 @@ from __future__ import annotations
 import math
 from itertools import pairwise
 
-from simian_army.core.resilience.names import SHUTDOWN
-from simian_army.core.text import counted
+from simian_army.core.model.resilience.names import SHUTDOWN
+from simian_army.core.util.text import counted
 from simian_army.features.resilience.harness.messages import REFUSED
 from simian_army.features.resilience.observations.start_and_stop import Shutdown
 from simian_army.features.resilience.planning.libraries import NODE_HTTP

@@ -4,9 +4,9 @@ from __future__ import annotations
 
 from collections.abc import Sequence
 
-from simian_army.core.resilience.names import SHUTDOWN
-from simian_army.core.text import counted
-from simian_army.core.values import replace
+from simian_army.core.model.resilience.names import SHUTDOWN
+from simian_army.core.util.text import counted
+from simian_army.core.util.values import replace
 from simian_army.features.resilience.fixes import LongerGracePeriod
 from simian_army.features.resilience.observations.start_and_stop import Shutdown
 from simian_army.features.resilience.observations.traffic import Route, usual_error

@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from simian_army.core.resilience.names import SHUTDOWN
+from simian_army.core.model.resilience.names import SHUTDOWN
 from simian_army.features.resilience.fixes import LOAD_BALANCERS, PreStopSleep, sleep_for
 from simian_army.features.resilience.observations.start_and_stop import Shutdown
 from simian_army.features.resilience.observations.traffic import ENOUGH, describe_missing_path, has_error_status

@@ -2,8 +2,8 @@
 
 from __future__ import annotations
 
-from simian_army.core.resilience.names import DEPENDENCY
-from simian_army.core.text import counted
+from simian_army.core.model.resilience.names import DEPENDENCY
+from simian_army.core.util.text import counted
 from simian_army.features.resilience.checks.liveness_follows_dependency import without_probe
 from simian_army.features.resilience.observations.outage import Outage, ProbeRestart, Trait
 from simian_army.features.resilience.planning.libraries import GUNICORN

@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from simian_army.core.resilience.names import DEPENDENCY
+from simian_army.core.model.resilience.names import DEPENDENCY
 from simian_army.features.resilience.observations.outage import Outage, Trait
 from simian_army.features.resilience.verdicts.check import (
     Check,

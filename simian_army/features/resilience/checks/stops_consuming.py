@@ -4,8 +4,8 @@ from __future__ import annotations
 
 import math
 
-from simian_army.core.resilience.names import DEPENDENCY
-from simian_army.core.text import counted
+from simian_army.core.model.resilience.names import DEPENDENCY
+from simian_army.core.util.text import counted
 from simian_army.features.resilience.planning.libraries import BULLMQ, CELERY, RQ
 from simian_army.features.resilience.planning.software import RABBITMQ, REDIS, VALKEY
 from simian_army.features.resilience.verdicts.advice import Setting

@@ -7,9 +7,9 @@ from typing import Any
 
 from msgspec import structs
 
-from simian_army.core.resilience.dependency_facts import DependencyFacts
-from simian_army.core.resilience.experiments import Experiment
-from simian_army.core.resilience.model import ResilienceReport, ResilienceTest, ResilienceWarning, Weakness
+from simian_army.core.model.resilience.dependency_facts import DependencyFacts
+from simian_army.core.model.resilience.experiments import Experiment
+from simian_army.core.model.resilience.model import ResilienceReport, ResilienceTest, ResilienceWarning, Weakness
 from simian_army.features.resilience.actions.workload import patch_yaml
 from simian_army.features.resilience.cli.fixes import manual_section, why_it_matters
 from simian_army.results.model import Result

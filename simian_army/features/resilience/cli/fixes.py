@@ -6,9 +6,9 @@ from collections.abc import Sequence
 from datetime import date
 from typing import NamedTuple
 
-from simian_army.core.manual_pages import manual_page
-from simian_army.core.resilience.model import ResilienceReport, ResilienceTest, VerifiedPatch, Weakness, is_local
-from simian_army.core.text import join_first
+from simian_army.core.model.resilience.model import ResilienceReport, ResilienceTest, VerifiedPatch, Weakness, is_local
+from simian_army.core.util.manual_pages import manual_page
+from simian_army.core.util.text import join_first
 from simian_army.features.resilience.actions.repeats import Repeat, Repeater
 from simian_army.features.resilience.actions.workload import patch_yaml
 from simian_army.features.resilience.registry import advice_of, all_checks

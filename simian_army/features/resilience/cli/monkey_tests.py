@@ -7,11 +7,11 @@ from datetime import date
 
 from msgspec import Struct, field
 
-from simian_army.core.events import AuditEvent, Phase
-from simian_army.core.printed_commands import simian
-from simian_army.core.resilience.model import ResilienceReport
-from simian_army.core.text import counted, join_first, tally
-from simian_army.core.values import replace
+from simian_army.core.events.event import AuditEvent, Phase
+from simian_army.core.model.resilience.model import ResilienceReport
+from simian_army.core.util.printed_commands import simian
+from simian_army.core.util.text import counted, join_first, tally
+from simian_army.core.util.values import replace
 from simian_army.results.record import RunRecord
 from simian_army.results.view import RunView
 from simian_army.terminal import output

@@ -7,12 +7,12 @@ from typing import Any
 
 from msgspec import Struct, field
 
-from simian_army.core.model import Decision
-from simian_army.core.resilience.model import ResilienceReport, ResilienceTest, Weakness, is_local
-from simian_army.core.resilience.names import TEST_ENV
-from simian_army.core.resilience.nouns import CONTAINER
-from simian_army.core.text import counted
-from simian_army.core.values import replace
+from simian_army.core.model.entities import Decision
+from simian_army.core.model.resilience.model import ResilienceReport, ResilienceTest, Weakness, is_local
+from simian_army.core.model.resilience.names import TEST_ENV
+from simian_army.core.model.resilience.nouns import CONTAINER
+from simian_army.core.util.text import counted
+from simian_army.core.util.values import replace
 from simian_army.features.resilience.actions.repeats import Repeater
 from simian_army.features.resilience.cli.fixes import print_fixes
 from simian_army.features.resilience.cli.progress import ProgressLine

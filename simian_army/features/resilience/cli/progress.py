@@ -7,10 +7,10 @@ from contextlib import contextmanager
 
 from msgspec import Struct, field
 
-from simian_army.core.clock import Clock, SystemClock
-from simian_army.core.resilience.experiments import Position, Wait
-from simian_army.core.threads import PeriodicTask
-from simian_army.core.values import Value
+from simian_army.core.model.resilience.experiments import Position, Wait
+from simian_army.core.util.clock import Clock, SystemClock
+from simian_army.core.util.threads import PeriodicTask
+from simian_army.core.util.values import Value
 from simian_army.terminal import output
 
 _REDRAW_EVERY = 0.25

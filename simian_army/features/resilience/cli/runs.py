@@ -9,9 +9,9 @@ from msgspec import to_builtins
 
 from simian_army.app.context import open_context
 from simian_army.app.resilience.personal import PersonalOptions
-from simian_army.core.clock import SystemClock
-from simian_army.core.resilience.model import Detail, ResilienceReport
-from simian_army.core.threads import stop_on_signals
+from simian_army.core.model.resilience.model import Detail, ResilienceReport
+from simian_army.core.util.clock import SystemClock
+from simian_army.core.util.threads import stop_on_signals
 from simian_army.features.resilience.actions.fleet_halt import describe_fleet_guards
 from simian_army.features.resilience.actions.local_run import run_locally
 from simian_army.features.resilience.actions.options import check_options

@@ -4,9 +4,9 @@ from __future__ import annotations
 
 from collections.abc import Iterator, Sequence
 
-from simian_army.core.log_lines import safe_line
-from simian_army.core.resilience.dependency_facts import DependencyFacts
-from simian_army.core.resilience.model import ResilienceReport
+from simian_army.core.model.resilience.dependency_facts import DependencyFacts
+from simian_army.core.model.resilience.model import ResilienceReport
+from simian_army.core.util.log_lines import safe_line
 from simian_army.results.resilience import dependency_table
 from simian_army.terminal import output
 

@@ -11,8 +11,8 @@ from typing import Annotated, Any
 
 import typer
 
-from simian_army.core.errors import Refused, UsageError
-from simian_army.core.values import replace
+from simian_army.core.util.errors import Refused, UsageError
+from simian_army.core.util.values import replace
 from simian_army.features.resilience.actions.options import parse_headers, parse_outage
 from simian_army.features.resilience.actions.spellings import normalise
 from simian_army.features.resilience.cli.options import GROUPS, Place

@@ -2,9 +2,9 @@
 
 from __future__ import annotations
 
-from simian_army.core.resilience.dependency_facts import AtStart, DependencyFacts
-from simian_army.core.resilience.settings import OUTAGE
-from simian_army.core.values import replace
+from simian_army.core.model.resilience.dependency_facts import AtStart, DependencyFacts
+from simian_army.core.model.resilience.settings import OUTAGE
+from simian_army.core.util.values import replace
 from simian_army.features.resilience.harness.messages import REFUSE, Step
 from simian_army.features.resilience.observations.outage import ColdStart, Outage, Trait
 from simian_army.features.resilience.observations.timeline import Period

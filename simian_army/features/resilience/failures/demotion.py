@@ -8,7 +8,7 @@ from __future__ import annotations
 from collections.abc import Sequence
 from statistics import fmean
 
-from simian_army.core.resilience.dependency_facts import AFTER_DEMOTION, Cell
+from simian_army.core.model.resilience.dependency_facts import AFTER_DEMOTION, Cell
 from simian_army.features.resilience.harness.messages import DEMOTE, ENCRYPTED, FORWARD, POOLED, Database
 from simian_army.features.resilience.observations.outage import Demotion, Outage, Trait
 from simian_army.features.resilience.observations.timeline import Period

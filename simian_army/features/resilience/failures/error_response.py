@@ -7,7 +7,7 @@ from collections.abc import Iterator, Sequence
 from statistics import fmean
 from typing import NamedTuple
 
-from simian_army.core.resilience.dependency_facts import Column, Measurement
+from simian_army.core.model.resilience.dependency_facts import Column, Measurement
 from simian_army.features.resilience.harness.messages import FORWARD, HTTP, REJECT, Request
 from simian_army.features.resilience.observations.outage import Outage, Trait
 from simian_army.features.resilience.observations.timeline import SLOW

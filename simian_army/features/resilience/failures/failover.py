@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from simian_army.core.resilience.dependency_facts import SILENT_FAILOVER, Cell
+from simian_army.core.model.resilience.dependency_facts import SILENT_FAILOVER, Cell
 from simian_army.features.resilience.harness.messages import FAIL_OVER
 from simian_army.features.resilience.observations.outage import Outage, Trait
 from simian_army.features.resilience.observations.timeline import Period

@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from simian_army.core.resilience.dependency_facts import Column
+from simian_army.core.model.resilience.dependency_facts import Column
 from simian_army.features.resilience.harness.messages import HANG
 from simian_army.features.resilience.observations.outage import Outage, Trait
 from simian_army.features.resilience.observations.timeline import STALLED, Period

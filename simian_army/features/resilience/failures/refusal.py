@@ -4,8 +4,8 @@ from __future__ import annotations
 
 import math
 
-from simian_army.core.resilience.dependency_facts import Column, DependencyFacts
-from simian_army.core.values import replace
+from simian_army.core.model.resilience.dependency_facts import Column, DependencyFacts
+from simian_army.core.util.values import replace
 from simian_army.features.resilience.harness.messages import REFUSE
 from simian_army.features.resilience.observations.outage import Outage, Trait
 from simian_army.features.resilience.observations.timeline import SLOW

@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from simian_army.core.resilience.dependency_facts import Column
+from simian_army.core.model.resilience.dependency_facts import Column
 from simian_army.features.resilience.failures.hang import SHORTEST_HANG, has_settled
 from simian_army.features.resilience.harness.messages import UNREACHABLE
 from simian_army.features.resilience.observations.outage import Outage, Trait

@@ -5,7 +5,7 @@ Times are Unix times on the replica's clock, and durations are in seconds.
 
 from __future__ import annotations
 
-from simian_army.core.values import Value
+from simian_army.core.util.values import Value
 
 
 class HookFailure(Value):

@@ -5,10 +5,10 @@ from __future__ import annotations
 from collections.abc import Mapping, Sequence
 from enum import Flag, auto
 
-from simian_army.core.resilience.dependency_facts import AtStart, Cell, Measurement, Pool
-from simian_army.core.resilience.experiments import Experiment
-from simian_army.core.resilience.nouns import Nouns
-from simian_army.core.values import Value
+from simian_army.core.model.resilience.dependency_facts import AtStart, Cell, Measurement, Pool
+from simian_army.core.model.resilience.experiments import Experiment
+from simian_army.core.model.resilience.nouns import Nouns
+from simian_army.core.util.values import Value
 from simian_army.features.resilience.fixes import TcpProbe
 from simian_army.features.resilience.harness.messages import Database
 from simian_army.features.resilience.observations.lifecycle import Lifecycle

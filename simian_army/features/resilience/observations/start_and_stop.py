@@ -7,8 +7,8 @@ from __future__ import annotations
 
 from collections.abc import Sequence
 
-from simian_army.core.resilience.nouns import POD, Nouns
-from simian_army.core.values import Value
+from simian_army.core.model.resilience.nouns import POD, Nouns
+from simian_army.core.util.values import Value
 from simian_army.features.resilience.harness.messages import (
     ACCEPTED,
     CLOSED,

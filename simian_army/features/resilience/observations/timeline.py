@@ -13,8 +13,8 @@ from typing import Literal
 
 from msgspec import Struct, field
 
-from simian_army.core.resilience.dependency_facts import Cell
-from simian_army.core.values import Value
+from simian_army.core.model.resilience.dependency_facts import Cell
+from simian_army.core.util.values import Value
 from simian_army.features.resilience.harness.messages import TIMEOUT, WAITING, Request, Tick
 from simian_army.features.resilience.observations.traffic import Route, finished
 

@@ -6,10 +6,10 @@ from collections import Counter
 from collections.abc import Iterable, Sequence
 from itertools import takewhile
 
-from simian_army.core.resilience.discovery import Source
-from simian_army.core.resilience.nouns import Nouns
-from simian_army.core.resilience.routes import HttpRequest
-from simian_army.core.values import Value
+from simian_army.core.model.resilience.discovery import Source
+from simian_army.core.model.resilience.nouns import Nouns
+from simian_army.core.model.resilience.routes import HttpRequest
+from simian_army.core.util.values import Value
 from simian_army.features.resilience.harness import messages
 from simian_army.features.resilience.harness.messages import CONNECT, WAITING, Request
 

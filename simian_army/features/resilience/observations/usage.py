@@ -4,8 +4,8 @@ from __future__ import annotations
 
 from collections.abc import Sequence
 
-from simian_army.core.resilience.nouns import POD, Nouns
-from simian_army.core.values import Value, replace
+from simian_army.core.model.resilience.nouns import POD, Nouns
+from simian_army.core.util.values import Value, replace
 from simian_army.features.resilience.harness.messages import HTTP, MYSQL, POSTGRESQL, REDIS, Database
 from simian_army.features.resilience.observations.timeline import STALLED, Period
 from simian_army.features.resilience.observations.traffic import Route, describe_missing_path, finished

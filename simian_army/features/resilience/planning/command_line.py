@@ -10,9 +10,9 @@ from os.path import isfile
 
 from msgspec import structs
 
-from simian_army.core.printed_commands import simian
-from simian_army.core.resilience.routes import mask_request
-from simian_army.core.values import replace
+from simian_army.core.model.resilience.routes import mask_request
+from simian_army.core.util.printed_commands import simian
+from simian_army.core.util.values import replace
 from simian_army.features.resilience.planning.options import TestOptions
 
 LOGIN = "LOGIN_COMMAND"

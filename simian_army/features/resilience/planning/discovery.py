@@ -5,10 +5,10 @@ from __future__ import annotations
 from collections.abc import Iterable, Mapping, Sequence
 from typing import NamedTuple, Protocol
 
-from simian_army.core.resilience.discovery import RequestPath
-from simian_army.core.resilience.model import ResilienceReport
-from simian_army.core.text import join_first
-from simian_army.core.values import Value
+from simian_army.core.model.resilience.discovery import RequestPath
+from simian_army.core.model.resilience.model import ResilienceReport
+from simian_army.core.util.text import join_first
+from simian_army.core.util.values import Value
 from simian_army.features.resilience.planning.plan import Dependency
 
 _MOST_LISTED = 10

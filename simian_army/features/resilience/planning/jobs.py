@@ -4,7 +4,7 @@ from __future__ import annotations
 
 from typing import Protocol
 
-from simian_army.core.values import Value
+from simian_army.core.util.values import Value
 
 JOB_TIMEOUT = 300.0
 """How long a job may stay undone by default. AMQP heartbeats took up to 197 s to reveal a failover."""

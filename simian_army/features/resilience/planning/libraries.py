@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from simian_army.core.values import Value
+from simian_army.core.util.values import Value
 from simian_army.features.resilience.planning.languages import Language
 from simian_army.features.resilience.planning.software import (
     MARIADB,

@@ -10,11 +10,11 @@ from collections.abc import Mapping, Sequence
 from datetime import timedelta
 from pathlib import Path
 
-from simian_army.core.resilience.discovery import Need
-from simian_army.core.resilience.names import DEPENDENCY, SHUTDOWN, STARTUP
-from simian_army.core.resilience.routes import HttpRequest, unpack_requests
-from simian_army.core.resilience.settings import ResilienceSettings
-from simian_army.core.values import Value, replace
+from simian_army.core.model.resilience.discovery import Need
+from simian_army.core.model.resilience.names import DEPENDENCY, SHUTDOWN, STARTUP
+from simian_army.core.model.resilience.routes import HttpRequest, unpack_requests
+from simian_army.core.model.resilience.settings import ResilienceSettings
+from simian_army.core.util.values import Value, replace
 from simian_army.features.resilience.planning.selected_tests import selected_tests
 
 

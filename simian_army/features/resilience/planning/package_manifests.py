@@ -12,8 +12,8 @@ from pathlib import Path
 
 import msgspec
 
-from simian_army.core import conversion
-from simian_army.core.text import decode
+from simian_army.core.util import conversion
+from simian_army.core.util.text import decode
 from simian_army.features.resilience.planning.languages import Language
 from simian_army.features.resilience.planning.libraries import LIBRARIES, Library
 

@@ -8,10 +8,10 @@ from __future__ import annotations
 from collections.abc import Mapping
 from typing import Any
 
-from simian_army.core.model import Json
-from simian_army.core.params import Param
-from simian_army.core.resilience.masking import PAYLOADS
-from simian_army.core.resilience.names import DEPENDENCY, SHUTDOWN, STARTUP
+from simian_army.core.model.entities import Json
+from simian_army.core.model.params import Param
+from simian_army.core.model.resilience.masking import PAYLOADS
+from simian_army.core.model.resilience.names import DEPENDENCY, SHUTDOWN, STARTUP
 from simian_army.features.resilience.planning.options import Routes, TestOptions
 
 PARAMS: Mapping[str, Param] = {

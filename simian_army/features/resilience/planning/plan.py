@@ -5,14 +5,14 @@ from __future__ import annotations
 from collections.abc import Iterable, Iterator, Mapping, Sequence
 from typing import Literal
 
-from simian_army.core.resilience.discovery import Need, RequestPath, Source
-from simian_army.core.resilience.model import Detail, OpeningNote, ResilienceTest
-from simian_army.core.resilience.names import DEPENDENCY, SHUTDOWN, STARTUP
-from simian_army.core.resilience.nouns import POD, Nouns
-from simian_army.core.resilience.routes import GET, HttpRequest
-from simian_army.core.resilience.settings import OUTAGE, SHORTEST_TIME_LIMIT, ResilienceSettings
-from simian_army.core.text import counted
-from simian_army.core.values import Value
+from simian_army.core.model.resilience.discovery import Need, RequestPath, Source
+from simian_army.core.model.resilience.model import Detail, OpeningNote, ResilienceTest
+from simian_army.core.model.resilience.names import DEPENDENCY, SHUTDOWN, STARTUP
+from simian_army.core.model.resilience.nouns import POD, Nouns
+from simian_army.core.model.resilience.routes import GET, HttpRequest
+from simian_army.core.model.resilience.settings import OUTAGE, SHORTEST_TIME_LIMIT, ResilienceSettings
+from simian_army.core.util.text import counted
+from simian_army.core.util.values import Value
 from simian_army.features.resilience.planning.jobs import Jobs
 from simian_army.features.resilience.planning.languages import Language
 from simian_army.features.resilience.planning.libraries import Library

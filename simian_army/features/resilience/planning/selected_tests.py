@@ -4,8 +4,8 @@ from __future__ import annotations
 
 from collections.abc import Iterable, Sequence
 
-from simian_army.core.resilience.experiments import START, STOP, STOP_BUSY
-from simian_army.core.resilience.names import DEPENDENCY, SHUTDOWN, STARTUP
+from simian_army.core.model.resilience.experiments import START, STOP, STOP_BUSY
+from simian_army.core.model.resilience.names import DEPENDENCY, SHUTDOWN, STARTUP
 
 _TESTS = {START: STARTUP, STOP: SHUTDOWN, STOP_BUSY: SHUTDOWN}
 

@@ -5,7 +5,7 @@ from __future__ import annotations
 import re
 from collections.abc import Collection
 
-from simian_army.core.values import Value
+from simian_army.core.util.values import Value
 
 
 class Software(Value):

@@ -9,9 +9,9 @@ from statistics import median
 
 from msgspec import Struct, field
 
-from simian_army.core.resilience.names import DEPENDENCY
-from simian_army.core.resilience.nouns import Nouns
-from simian_army.core.values import replace
+from simian_army.core.model.resilience.names import DEPENDENCY
+from simian_army.core.model.resilience.nouns import Nouns
+from simian_army.core.util.values import replace
 from simian_army.features.resilience.fixes import Fix
 from simian_army.features.resilience.harness.messages import CONNECT, FORWARD, UNFINISHED, Request, Step
 from simian_army.features.resilience.observations.timeline import Period

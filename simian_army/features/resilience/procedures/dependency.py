@@ -10,9 +10,9 @@ from collections.abc import Collection, Generator, Iterator, Mapping, Sequence
 
 from msgspec import Struct
 
-from simian_army.core.resilience.experiments import Experiment
-from simian_army.core.resilience.settings import OUTAGE
-from simian_army.core.values import replace
+from simian_army.core.model.resilience.experiments import Experiment
+from simian_army.core.model.resilience.settings import OUTAGE
+from simian_army.core.util.values import replace
 from simian_army.features.resilience.fixes import Fix, NoLivenessProbes
 from simian_army.features.resilience.harness.messages import FORWARD, REFUSE, Step
 from simian_army.features.resilience.observations.outage import Outage, ProbeRestart, Relapse, Trait

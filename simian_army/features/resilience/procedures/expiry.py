@@ -8,8 +8,8 @@ from __future__ import annotations
 
 from collections.abc import Callable, Iterator
 
-from simian_army.core.resilience.experiments import START
-from simian_army.core.resilience.model import OpeningNote
+from simian_army.core.model.resilience.experiments import START
+from simian_army.core.model.resilience.model import OpeningNote
 from simian_army.features.resilience.procedures.context import CredentialsRejected, ExperimentContext
 from simian_army.features.resilience.procedures.session import LastingRejection
 from simian_army.features.resilience.replica import NotApplicable, NotTested

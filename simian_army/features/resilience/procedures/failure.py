@@ -12,11 +12,11 @@ from typing import Any
 
 from msgspec import Struct
 
-from simian_army.core.resilience.dependency_facts import Column, DependencyFacts, Pool
-from simian_army.core.resilience.discovery import Need
-from simian_army.core.resilience.experiments import Conditions, Experiment
-from simian_army.core.resilience.settings import BURST_DELAY, OUTAGE, ResilienceSettings
-from simian_army.core.values import Value, replace
+from simian_army.core.model.resilience.dependency_facts import Column, DependencyFacts, Pool
+from simian_army.core.model.resilience.discovery import Need
+from simian_army.core.model.resilience.experiments import Conditions, Experiment
+from simian_army.core.model.resilience.settings import BURST_DELAY, OUTAGE, ResilienceSettings
+from simian_army.core.util.values import Value, replace
 from simian_army.features.resilience.fixes import Fix
 from simian_army.features.resilience.harness.messages import CLOSED, FORWARD, REFUSE, Burst, Step
 from simian_army.features.resilience.observations.outage import Outage, Trait

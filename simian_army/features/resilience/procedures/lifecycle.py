@@ -4,8 +4,8 @@ from __future__ import annotations
 
 from collections.abc import Collection, Iterator, Sequence
 
-from simian_army.core.resilience.experiments import START, Conditions, Experiment
-from simian_army.core.values import Value
+from simian_army.core.model.resilience.experiments import START, Conditions, Experiment
+from simian_army.core.util.values import Value
 from simian_army.features.resilience.observations.start_and_stop import Shutdown, Startup
 from simian_army.features.resilience.procedures.context import ExperimentContext
 from simian_army.features.resilience.procedures.shutdown import shut_down

@@ -11,8 +11,8 @@ from itertools import takewhile
 
 from msgspec import Struct, field
 
-from simian_army.core.errors import SimianError
-from simian_army.core.values import Value
+from simian_army.core.util.errors import SimianError
+from simian_army.core.util.values import Value
 from simian_army.features.resilience.harness.messages import FAIL_OVER, FORWARD, Headers, Request
 from simian_army.features.resilience.harness.response import REDIRECTS
 from simian_army.features.resilience.observations.traffic import Route

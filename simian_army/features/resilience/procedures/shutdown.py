@@ -6,7 +6,7 @@ import math
 from collections.abc import Iterator, Sequence
 from functools import partial
 
-from simian_army.core.values import replace
+from simian_army.core.util.values import replace
 from simian_army.features.resilience.fixes import LongerGracePeriod, NoLivenessProbes
 from simian_army.features.resilience.harness.messages import LAST_CALL, Step
 from simian_army.features.resilience.observations.start_and_stop import IN_FLIGHT, LONG_ENOUGH, Shutdown

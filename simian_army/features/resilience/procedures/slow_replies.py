@@ -7,7 +7,7 @@ from __future__ import annotations
 
 from collections.abc import Callable, Sequence
 
-from simian_army.core.values import Value, replace
+from simian_army.core.util.values import Value, replace
 from simian_army.features.resilience.harness.messages import Request, Step
 from simian_army.features.resilience.observations.start_and_stop import SHORTEST_SLOWED, SLOWED, Shutdown
 from simian_army.features.resilience.observations.timeline import Period

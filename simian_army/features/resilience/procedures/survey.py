@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from simian_army.core.values import Value
+from simian_army.core.util.values import Value
 from simian_army.features.resilience.harness.messages import Request, Step
 from simian_army.features.resilience.observations.timeline import SLOW, Period
 from simian_army.features.resilience.observations.traffic import BASELINE, Route, finished

@@ -11,7 +11,7 @@ from typing import NoReturn
 
 from msgspec import Struct
 
-from simian_army.core.resilience.model import WriteCount
+from simian_army.core.model.resilience.model import WriteCount
 from simian_army.features.resilience.harness.messages import FORWARD
 from simian_army.features.resilience.observations.traffic import Route
 from simian_army.features.resilience.replica import OUT_OF_WRITES, Replica, WritesEnded

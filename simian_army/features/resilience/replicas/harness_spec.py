@@ -6,9 +6,9 @@ import json
 from base64 import b64encode
 from collections.abc import Mapping, Sequence
 
-from simian_army.core.model import NOTHING
-from simian_army.core.resilience.routes import HttpRequest
-from simian_army.core.resilience.settings import ResilienceSettings
+from simian_army.core.model.entities import NOTHING
+from simian_army.core.model.resilience.routes import HttpRequest
+from simian_army.core.model.resilience.settings import ResilienceSettings
 from simian_army.features.resilience.harness.messages import Forward, Spec
 from simian_army.features.resilience.harness.outgoing import with_uuid
 from simian_army.features.resilience.planning.plan import Endpoint

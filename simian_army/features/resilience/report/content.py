@@ -7,8 +7,8 @@ from collections import Counter
 from collections.abc import Callable, Iterator, Mapping, Sequence
 from datetime import date
 
-from simian_army.core.resilience.dependency_facts import DependencyFacts
-from simian_army.core.resilience.model import (
+from simian_army.core.model.resilience.dependency_facts import DependencyFacts
+from simian_army.core.model.resilience.model import (
     CheckResult,
     ResilienceReport,
     ResilienceTest,
@@ -16,8 +16,8 @@ from simian_army.core.resilience.model import (
     Weakness,
     is_local,
 )
-from simian_army.core.resilience.request_plots import Plot
-from simian_army.core.values import Value, replace
+from simian_army.core.model.resilience.request_plots import Plot
+from simian_army.core.util.values import Value, replace
 from simian_army.features.resilience.registry import advice_of, all_checks, all_failures
 from simian_army.features.resilience.report.figures import Figure, figure_of, plots_showing
 from simian_army.report.model import Status

@@ -4,7 +4,7 @@ from __future__ import annotations
 
 from collections.abc import Mapping, Sequence
 
-from simian_army.core.resilience.dependency_facts import DependencyFacts
+from simian_army.core.model.resilience.dependency_facts import DependencyFacts
 from simian_army.features.resilience.registry import all_failures
 from simian_army.features.resilience.workers.events import AFTER_FULL_OUTAGE, AFTER_SHORT_OUTAGE, BUSY, IDLE
 from simian_army.results.resilience import dependency_table

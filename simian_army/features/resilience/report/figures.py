@@ -6,8 +6,8 @@ import math
 from collections.abc import Iterator, Mapping, Sequence
 from itertools import count
 
-from simian_army.core.resilience.request_plots import Plot, RouteCounts
-from simian_army.core.values import Value
+from simian_army.core.model.resilience.request_plots import Plot, RouteCounts
+from simian_army.core.util.values import Value
 from simian_army.features.resilience.registry import all_failures
 
 KEYS = {"ok": "succeeded", "slow": "still waiting", "lost": "failed", "early": "failed while not ready"}

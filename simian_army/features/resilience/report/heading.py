@@ -5,9 +5,9 @@ from __future__ import annotations
 from collections.abc import Mapping, Sequence
 from datetime import UTC, date, datetime
 
-from simian_army.core.resilience.dependency_facts import DependencyFacts
-from simian_army.core.resilience.model import is_local
-from simian_army.core.text import counted
+from simian_army.core.model.resilience.dependency_facts import DependencyFacts
+from simian_army.core.model.resilience.model import is_local
+from simian_army.core.util.text import counted
 from simian_army.report import words
 from simian_army.report.model import Report, TestedWorkload
 from simian_army.results.explanation import Advice

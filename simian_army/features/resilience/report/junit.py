@@ -4,7 +4,7 @@ from __future__ import annotations
 
 from collections.abc import Iterator
 
-from simian_army.core.values import replace
+from simian_army.core.util.values import replace
 from simian_army.features.resilience.report import heading
 from simian_army.features.resilience.report.content import Results, ShownWeakness, ToYaml, results_of
 from simian_army.report import junit

@@ -5,8 +5,8 @@ from __future__ import annotations
 import re
 from collections.abc import Iterator, Sequence
 
-from simian_army.core.resilience.dependency_facts import DependencyFacts
-from simian_army.core.text import counted, printable
+from simian_army.core.model.resilience.dependency_facts import DependencyFacts
+from simian_army.core.util.text import counted, printable
 from simian_army.features.resilience.report import dependency_legend, heading
 from simian_army.features.resilience.report.content import Results, ShownWeakness, ToYaml, results_of
 from simian_army.report import words

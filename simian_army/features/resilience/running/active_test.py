@@ -6,9 +6,9 @@ from collections.abc import Iterable, Sequence
 
 from msgspec import Struct, field
 
-from simian_army.core.resilience.experiments import Experiment
-from simian_army.core.resilience.model import ResilienceTest
-from simian_army.core.values import replace
+from simian_army.core.model.resilience.experiments import Experiment
+from simian_army.core.model.resilience.model import ResilienceTest
+from simian_army.core.util.values import replace
 from simian_army.features.resilience.judging import UNFINISHED, JudgedExperiment, combine, failures_in, result_of
 from simian_army.features.resilience.procedures.context import ExperimentContext
 from simian_army.features.resilience.procedures.dependency import DependencyProcedure

@@ -6,12 +6,12 @@ from collections.abc import Collection, Iterator, Sequence
 from contextlib import suppress
 from typing import Protocol
 
-from simian_army.core.errors import PlatformError, Refused
-from simian_army.core.resilience.experiments import START, STOP, Experiment
-from simian_army.core.resilience.model import ResilienceTest
-from simian_army.core.resilience.names import STARTUP
-from simian_army.core.resilience.nouns import Nouns
-from simian_army.core.values import replace
+from simian_army.core.model.resilience.experiments import START, STOP, Experiment
+from simian_army.core.model.resilience.model import ResilienceTest
+from simian_army.core.model.resilience.names import STARTUP
+from simian_army.core.model.resilience.nouns import Nouns
+from simian_army.core.util.errors import PlatformError, Refused
+from simian_army.core.util.values import replace
 from simian_army.features.resilience.judging import (
     UNFINISHED,
     JudgedExperiment,

@@ -4,8 +4,8 @@ from __future__ import annotations
 
 from collections.abc import Mapping
 
-from simian_army.core.resilience.model import ResilienceReport
-from simian_army.core.values import replace
+from simian_army.core.model.resilience.model import ResilienceReport
+from simian_army.core.util.values import replace
 from simian_army.features.resilience.judging import UNFINISHED, JudgedExperiment, failures_in, result_of
 from simian_army.features.resilience.planning.plan import Plan
 from simian_army.features.resilience.replica import Stopped

@@ -4,9 +4,9 @@ from __future__ import annotations
 
 from collections.abc import Collection, Iterator, Sequence
 
-from simian_army.core.resilience.experiments import START, Experiment
-from simian_army.core.resilience.model import ResilienceTest, VerifiedPatch, Weakness
-from simian_army.core.values import Value, replace
+from simian_army.core.model.resilience.experiments import START, Experiment
+from simian_army.core.model.resilience.model import ResilienceTest, VerifiedPatch, Weakness
+from simian_army.core.util.values import Value, replace
 from simian_army.features.resilience.fixes import Fix, TcpProbe
 from simian_army.features.resilience.judging import JudgedExperiment, Verdicts, combine, failures_in
 from simian_army.features.resilience.observations.outage import Outage

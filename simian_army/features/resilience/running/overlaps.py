@@ -5,10 +5,10 @@ from __future__ import annotations
 from collections.abc import Callable, Iterator
 from contextlib import contextmanager, suppress
 
-from simian_army.core.clock import Clock
-from simian_army.core.errors import SimianError
-from simian_army.core.resilience.model import Progress
-from simian_army.core.values import Value
+from simian_army.core.model.resilience.model import Progress
+from simian_army.core.util.clock import Clock
+from simian_army.core.util.errors import SimianError
+from simian_army.core.util.values import Value
 from simian_army.features.resilience.replica import Stopped
 from simian_army.features.resilience.running.experimenting import CANNOT_TEST
 

@@ -14,11 +14,11 @@ from concurrent.futures import Future, ThreadPoolExecutor
 from contextlib import contextmanager, suppress
 from functools import partial
 
-from simian_army.core.clock import Clock
-from simian_army.core.resilience.experiments import Experiment
-from simian_army.core.resilience.model import ResilienceReport, ResilienceTest
-from simian_army.core.resilience.names import STARTUP
-from simian_army.core.values import Value, replace
+from simian_army.core.model.resilience.experiments import Experiment
+from simian_army.core.model.resilience.model import ResilienceReport, ResilienceTest
+from simian_army.core.model.resilience.names import STARTUP
+from simian_army.core.util.clock import Clock
+from simian_army.core.util.values import Value, replace
 from simian_army.features.resilience.judging import UNFINISHED, JudgedExperiment, failures_in
 from simian_army.features.resilience.observations.outage import Outage
 from simian_army.features.resilience.planning.plan import Plan

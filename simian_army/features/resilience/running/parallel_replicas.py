@@ -8,7 +8,7 @@ from contextlib import AbstractContextManager, ExitStack, contextmanager
 
 from msgspec import Struct, field
 
-from simian_army.core.resilience.model import Progress, ResilienceReport, VerifiedPatch
+from simian_army.core.model.resilience.model import Progress, ResilienceReport, VerifiedPatch
 from simian_army.features.resilience.fixes import Fix
 from simian_army.features.resilience.observations.traffic import finished
 from simian_army.features.resilience.replica import Replica, Replicas, Setup, Stopped, Waiting, wait_silently

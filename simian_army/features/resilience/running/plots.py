@@ -9,7 +9,7 @@ import math
 from collections import defaultdict
 from collections.abc import Iterator, Mapping, Sequence
 
-from simian_army.core.resilience.request_plots import MAX_BUCKETS, MAX_ROUTES, Mark, Plot, RouteCounts
+from simian_army.core.model.resilience.request_plots import MAX_BUCKETS, MAX_ROUTES, Mark, Plot, RouteCounts
 from simian_army.features.resilience.harness.messages import CONNECT, TIMEOUT, WAITING, Request
 from simian_army.features.resilience.judging import Observations
 from simian_army.features.resilience.observations.outage import ColdStart, Outage

@@ -7,10 +7,10 @@ from collections.abc import Sequence
 
 from msgspec import Struct, field
 
-from simian_army.core.clock import Clock
-from simian_army.core.resilience.experiments import Experiment, Position, RunningExperiment, Wait
-from simian_army.core.resilience.model import ResilienceReport, ResilienceTest
-from simian_army.core.values import Value, replace
+from simian_army.core.model.resilience.experiments import Experiment, Position, RunningExperiment, Wait
+from simian_army.core.model.resilience.model import ResilienceReport, ResilienceTest
+from simian_army.core.util.clock import Clock
+from simian_army.core.util.values import Value, replace
 from simian_army.features.resilience.estimates import SURVEY, Work, duration_of, event_seconds, work_of
 from simian_army.features.resilience.planning.plan import Plan
 from simian_army.features.resilience.running.active_test import ActiveTest

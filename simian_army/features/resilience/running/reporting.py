@@ -6,10 +6,10 @@ from collections.abc import Iterator, Sequence
 
 from msgspec import Struct, field
 
-from simian_army.core.resilience.discovery import RequestPath
-from simian_army.core.resilience.model import Detail, ResilienceReport, ResilienceTest
-from simian_army.core.resilience.request_plots import MAX_PLOTS, merge_plots
-from simian_army.core.values import replace
+from simian_army.core.model.resilience.discovery import RequestPath
+from simian_army.core.model.resilience.model import Detail, ResilienceReport, ResilienceTest
+from simian_army.core.model.resilience.request_plots import MAX_PLOTS, merge_plots
+from simian_army.core.util.values import replace
 from simian_army.features.resilience.harness.response import REDIRECTS
 from simian_army.features.resilience.judging import JudgedExperiment, failures_in
 from simian_army.features.resilience.observations.traffic import Route

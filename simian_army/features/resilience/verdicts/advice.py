@@ -4,7 +4,7 @@ from __future__ import annotations
 
 from collections.abc import Collection, Sequence
 
-from simian_army.core.values import Value
+from simian_army.core.util.values import Value
 from simian_army.features.resilience.planning.languages import Language
 from simian_army.features.resilience.planning.libraries import Library
 from simian_army.features.resilience.planning.software import Software

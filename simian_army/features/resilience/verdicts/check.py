@@ -5,8 +5,8 @@ from __future__ import annotations
 from collections.abc import Callable, Collection, Iterable
 from typing import Literal
 
-from simian_army.core.resilience.experiments import Experiment
-from simian_army.core.values import Value, replace
+from simian_army.core.model.resilience.experiments import Experiment
+from simian_army.core.util.values import Value, replace
 from simian_army.features.resilience.fixes import Fix
 from simian_army.features.resilience.observations.outage import Trait
 from simian_army.features.resilience.observations.traffic import Route

@@ -4,7 +4,7 @@ from __future__ import annotations
 
 from collections.abc import Iterable
 
-from simian_army.core.values import replace
+from simian_army.core.util.values import replace
 from simian_army.features.resilience.observations.lifecycle import Launcher
 from simian_army.features.resilience.observations.traffic import Route
 from simian_army.features.resilience.verdicts.check import Verdict, failed

@@ -4,7 +4,7 @@ from __future__ import annotations
 
 from collections.abc import Iterator, Sequence
 
-from simian_army.core.resilience.model import ResilienceWarning
+from simian_army.core.model.resilience.model import ResilienceWarning
 from simian_army.features.resilience.observations.outage import Outage, Trait
 
 

@@ -4,7 +4,7 @@ from __future__ import annotations
 
 from collections.abc import Sequence
 
-from simian_army.core.values import Value
+from simian_army.core.util.values import Value
 from simian_army.features.resilience.harness.messages import Step
 from simian_army.features.resilience.planning.jobs import Job, Jobs, JobTiming, is_done
 from simian_army.features.resilience.planning.plan import Dependency

@@ -7,10 +7,10 @@ from __future__ import annotations
 
 from collections.abc import Mapping
 
-from simian_army.core.resilience.dependency_facts import SILENT_FAILOVER, Column
-from simian_army.core.resilience.experiments import STOP_BUSY
-from simian_army.core.resilience.names import DEPENDENCY, SHUTDOWN
-from simian_army.core.values import Value
+from simian_army.core.model.resilience.dependency_facts import SILENT_FAILOVER, Column
+from simian_army.core.model.resilience.experiments import STOP_BUSY
+from simian_army.core.model.resilience.names import DEPENDENCY, SHUTDOWN
+from simian_army.core.util.values import Value
 from simian_army.features.resilience.harness.messages import FAIL_OVER, REFUSE
 
 IDLE = "idle"

@@ -5,10 +5,10 @@ from __future__ import annotations
 from collections.abc import Sequence
 from typing import Literal
 
-from simian_army.core.resilience.dependency_facts import Cell, DependencyFacts, RouteFacts
-from simian_army.core.resilience.experiments import Experiment
-from simian_army.core.resilience.model import ResilienceTest
-from simian_army.core.values import Value
+from simian_army.core.model.resilience.dependency_facts import Cell, DependencyFacts, RouteFacts
+from simian_army.core.model.resilience.experiments import Experiment
+from simian_army.core.model.resilience.model import ResilienceTest
+from simian_army.core.util.values import Value
 from simian_army.features.resilience.observations.lifecycle import Termination
 from simian_army.features.resilience.workers.events import BUSY, DISRUPTIONS, IDLE
 

@@ -4,7 +4,7 @@ from __future__ import annotations
 
 from collections.abc import Iterator, Sequence
 
-from simian_army.core.resilience.experiments import Experiment
+from simian_army.core.model.resilience.experiments import Experiment
 from simian_army.features.resilience.harness.messages import Step
 from simian_army.features.resilience.planning.jobs import Job, has_failed, is_done
 from simian_army.features.resilience.procedures.periods import SETTLE

@@ -5,10 +5,10 @@ from __future__ import annotations
 from collections.abc import Mapping
 from datetime import timedelta
 
-from simian_army.core.resilience.model import Detail, OpeningNote, ResilienceReport
-from simian_army.core.resilience.names import STARTUP
-from simian_army.core.resilience.settings import OUTAGE
-from simian_army.core.values import replace
+from simian_army.core.model.resilience.model import Detail, OpeningNote, ResilienceReport
+from simian_army.core.model.resilience.names import STARTUP
+from simian_army.core.model.resilience.settings import OUTAGE
+from simian_army.core.util.values import replace
 from simian_army.features.resilience.harness.messages import REFUSE
 from simian_army.features.resilience.planning.jobs import Jobs
 from simian_army.features.resilience.planning.plan import Endpoint, Plan

@@ -5,8 +5,8 @@ from __future__ import annotations
 from collections.abc import Collection, Iterator, Sequence
 from contextlib import closing
 
-from simian_army.core.resilience.experiments import STOP_BUSY, Conditions, Experiment
-from simian_army.core.values import Value
+from simian_army.core.model.resilience.experiments import STOP_BUSY, Conditions, Experiment
+from simian_army.core.util.values import Value
 from simian_army.features.resilience.planning.jobs import Jobs
 from simian_army.features.resilience.procedures.context import ExperimentContext
 from simian_army.features.resilience.workers.baseline import Workers

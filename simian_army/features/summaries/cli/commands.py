@@ -6,12 +6,12 @@ from collections.abc import Iterator, Mapping, Sequence
 from datetime import datetime
 from typing import Any
 
-from simian_army.core.clock import Clock
-from simian_army.core.errors import PlatformError, UsageError
-from simian_army.core.namespaced_names import NAMESPACE
-from simian_army.core.targets import NAMESPACE_PREFIXES, SHORT_KINDS, group_as_target, is_called
-from simian_army.core.text import quoted, suggest, whole_number
-from simian_army.core.values import Value
+from simian_army.core.model.namespaced_names import NAMESPACE
+from simian_army.core.model.targets import NAMESPACE_PREFIXES, SHORT_KINDS, group_as_target, is_called
+from simian_army.core.util.clock import Clock
+from simian_army.core.util.errors import PlatformError, UsageError
+from simian_army.core.util.text import quoted, suggest, whole_number
+from simian_army.core.util.values import Value
 from simian_army.features.summaries.cli.printer import SummaryPrinter, WorkloadFault
 from simian_army.features.summaries.cli.reading import PublishedSummary, read_summaries
 from simian_army.platforms.kubernetes.kinds import KINDS

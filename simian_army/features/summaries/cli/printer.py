@@ -6,10 +6,10 @@ from collections.abc import Sequence
 from datetime import datetime
 from typing import Any, NamedTuple
 
-from simian_army.core.printed_commands import Destination, thread_destination
-from simian_army.core.text import age, counted
-from simian_army.core.times import TimeForm, format_time, zone_name
-from simian_army.core.values import Value
+from simian_army.core.util.printed_commands import Destination, thread_destination
+from simian_army.core.util.text import age, counted
+from simian_army.core.util.times import TimeForm, format_time, zone_name
+from simian_army.core.util.values import Value
 from simian_army.features.summaries.cli.reading import PublishedSummary
 from simian_army.features.summaries.entries import to_view
 from simian_army.features.summaries.texts import code_text

@@ -5,10 +5,10 @@ from __future__ import annotations
 import json
 from datetime import datetime
 
-from simian_army.core.errors import PlatformError
-from simian_army.core.model import Json
-from simian_army.core.text import quoted
-from simian_army.core.values import Value
+from simian_army.core.model.entities import Json
+from simian_army.core.util.errors import PlatformError
+from simian_army.core.util.text import quoted
+from simian_army.core.util.values import Value
 from simian_army.platforms.kubernetes.settings import summary_name
 from simian_army.platforms.kubernetes.summary_configmaps import SUMMARY_KEY, SUMMARY_LABEL, UPDATED_KEY
 from simian_army.results.namespace_summary import NamespaceSummary, check_time, decode_summary

@@ -12,8 +12,8 @@ from datetime import timedelta
 
 from msgspec import field
 
-from simian_army.core.conversion import convert
-from simian_army.core.values import Value
+from simian_army.core.util.conversion import convert
+from simian_army.core.util.values import Value
 
 STOP = "aws:ec2:stop-instances"
 TERMINATE = "aws:ec2:terminate-instances"

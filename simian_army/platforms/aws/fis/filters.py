@@ -7,7 +7,7 @@ from __future__ import annotations
 
 from collections.abc import Iterator, Mapping, Sequence
 
-from simian_army.core.model import Json
+from simian_army.core.model.entities import Json
 from simian_army.platforms.aws.fis.template import SUBNET, VOLUME, Filter, TemplateTarget
 
 

@@ -6,13 +6,13 @@ import json
 from collections.abc import Callable, Iterable, Iterator, Mapping, Sequence
 from typing import Any
 
-from simian_army.core.errors import Gone, PlatformError
-from simian_army.core.kubernetes.fields import at
-from simian_army.core.model import Json, Level, Selector, Target
-from simian_army.core.ports.aws import addresses_of_aws
-from simian_army.core.tag_spellings import with_usual_tags
-from simian_army.core.targets import HOSTS, STAYS_UP
-from simian_army.core.values import Value, replace
+from simian_army.core.model.entities import Json, Level, Selector, Target
+from simian_army.core.model.kubernetes.fields import at
+from simian_army.core.model.tag_spellings import with_usual_tags
+from simian_army.core.model.targets import HOSTS, STAYS_UP
+from simian_army.core.plugins.ports.aws import addresses_of_aws
+from simian_army.core.util.errors import Gone, PlatformError
+from simian_army.core.util.values import Value, replace
 from simian_army.platforms.aws import facts, tag_queries
 from simian_army.platforms.aws.client import RegionClient
 from simian_army.platforms.aws.facts import INCLUDE_MANAGED, Obj, Storage

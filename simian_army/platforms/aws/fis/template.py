@@ -13,10 +13,10 @@ from graphlib import TopologicalSorter
 import msgspec
 from msgspec import field
 
-from simian_army.core.conversion import convert
-from simian_army.core.model import Json, Selector
-from simian_army.core.tag_spellings import spellings, uses_colon
-from simian_army.core.values import Value, replace
+from simian_army.core.model.entities import Json, Selector
+from simian_army.core.model.tag_spellings import spellings, uses_colon
+from simian_army.core.util.conversion import convert
+from simian_army.core.util.values import Value, replace
 from simian_army.platforms.aws.fis.actions import Action
 
 KIND = "experiment-template"

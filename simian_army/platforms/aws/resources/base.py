@@ -6,8 +6,8 @@ from abc import ABC, abstractmethod
 from collections.abc import Iterable, Mapping
 from typing import TYPE_CHECKING, Any, ClassVar
 
-from simian_army.core.errors import Refused
-from simian_army.core.model import Health, Selector, Target
+from simian_army.core.model.entities import Health, Selector, Target
+from simian_army.core.util.errors import Refused
 from simian_army.platforms.aws.facts import Obj
 from simian_army.platforms.aws.groups import Group
 

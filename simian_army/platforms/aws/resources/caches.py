@@ -5,10 +5,10 @@ from __future__ import annotations
 from collections.abc import Iterator, Mapping, Sequence
 from typing import TYPE_CHECKING, Any, ClassVar
 
-from simian_army.core.errors import Forbidden, Gone, PlatformError
-from simian_army.core.model import Health, Json, Level, Selector, Target
-from simian_army.core.patterns import matches_patterns
-from simian_army.core.targets import ENDPOINTS, LABELS_LATER, PLACES
+from simian_army.core.model.entities import Health, Json, Level, Selector, Target
+from simian_army.core.model.targets import ENDPOINTS, LABELS_LATER, PLACES
+from simian_army.core.util.errors import Forbidden, Gone, PlatformError
+from simian_army.core.util.patterns import matches_patterns
 from simian_army.platforms.aws import facts
 from simian_army.platforms.aws.facts import Obj
 from simian_army.platforms.aws.groups import Group

@@ -8,12 +8,12 @@ from __future__ import annotations
 from collections.abc import Iterator, Mapping, Sequence
 from typing import TYPE_CHECKING, Any, ClassVar
 
-from simian_army.core.errors import Gone
-from simian_army.core.grouping import group_by
-from simian_army.core.kubernetes.fields import at
-from simian_army.core.membership import Membership
-from simian_army.core.model import Health, Json, Selector, Target
-from simian_army.core.targets import ENDPOINTS, HOSTS, PLACES
+from simian_army.core.model.entities import Health, Json, Selector, Target
+from simian_army.core.model.kubernetes.fields import at
+from simian_army.core.model.membership import Membership
+from simian_army.core.model.targets import ENDPOINTS, HOSTS, PLACES
+from simian_army.core.util.errors import Gone
+from simian_army.core.util.grouping import group_by
 from simian_army.platforms.aws import facts
 from simian_army.platforms.aws.facts import Obj
 from simian_army.platforms.aws.groups import Group

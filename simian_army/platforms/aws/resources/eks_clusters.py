@@ -6,11 +6,11 @@ from collections.abc import Iterator, Mapping
 from datetime import UTC, datetime
 from typing import TYPE_CHECKING, Any, ClassVar
 
-from simian_army.core.errors import Gone
-from simian_army.core.model import Health, Selector, Target
-from simian_army.core.patterns import matches_patterns
-from simian_army.core.targets import PLACES
-from simian_army.core.text import limited_texts
+from simian_army.core.model.entities import Health, Selector, Target
+from simian_army.core.model.targets import PLACES
+from simian_army.core.util.errors import Gone
+from simian_army.core.util.patterns import matches_patterns
+from simian_army.core.util.text import limited_texts
 from simian_army.platforms.aws import facts
 from simian_army.platforms.aws.facts import Obj
 from simian_army.platforms.aws.groups import Group

@@ -8,11 +8,11 @@ from __future__ import annotations
 from collections.abc import Iterator, Mapping
 from typing import TYPE_CHECKING, Any, ClassVar
 
-from simian_army.core.errors import Gone
-from simian_army.core.model import Health, Selector, Target
-from simian_army.core.tag_spellings import USES_COLON
-from simian_army.core.targets import PLACES
-from simian_army.core.text import limited_texts
+from simian_army.core.model.entities import Health, Selector, Target
+from simian_army.core.model.tag_spellings import USES_COLON
+from simian_army.core.model.targets import PLACES
+from simian_army.core.util.errors import Gone
+from simian_army.core.util.text import limited_texts
 from simian_army.platforms.aws.facts import Obj
 from simian_army.platforms.aws.fis.template import DEFINITION, KIND, Template, moment
 from simian_army.platforms.aws.groups import Group

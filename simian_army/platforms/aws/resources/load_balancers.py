@@ -5,12 +5,12 @@ from __future__ import annotations
 from collections.abc import Iterator, Mapping, Sequence
 from typing import TYPE_CHECKING, Any, ClassVar
 
-from simian_army.core.errors import Gone
-from simian_army.core.kubernetes.fields import at
-from simian_army.core.model import Health, Json, Selector, Target
-from simian_army.core.patterns import matches_patterns
-from simian_army.core.ports.aws import AwsRegion
-from simian_army.core.targets import PLACES
+from simian_army.core.model.entities import Health, Json, Selector, Target
+from simian_army.core.model.kubernetes.fields import at
+from simian_army.core.model.targets import PLACES
+from simian_army.core.plugins.ports.aws import AwsRegion
+from simian_army.core.util.errors import Gone
+from simian_army.core.util.patterns import matches_patterns
 from simian_army.platforms.aws import facts
 from simian_army.platforms.aws.facts import Obj
 from simian_army.platforms.aws.groups import Group

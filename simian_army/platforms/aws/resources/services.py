@@ -5,8 +5,8 @@ from __future__ import annotations
 from collections.abc import Iterator, Mapping
 from typing import TYPE_CHECKING, Any, ClassVar
 
-from simian_army.core.kubernetes.fields import at
-from simian_army.core.model import Level, Selector, Target
+from simian_army.core.model.entities import Level, Selector, Target
+from simian_army.core.model.kubernetes.fields import at
 from simian_army.platforms.aws import ecs, facts
 from simian_army.platforms.aws.facts import Obj
 from simian_army.platforms.aws.resources.base import Resources

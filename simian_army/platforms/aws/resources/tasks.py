@@ -5,12 +5,12 @@ from __future__ import annotations
 from collections.abc import Iterator, Mapping, Sequence
 from typing import TYPE_CHECKING, Any, ClassVar
 
-from simian_army.core.errors import PlatformError
-from simian_army.core.log import warn
-from simian_army.core.model import Health, Level, Selector, Target
-from simian_army.core.patterns import matches_patterns
-from simian_army.core.subjects import IMAGES, REVISION
-from simian_army.core.targets import PLACES
+from simian_army.core.model.entities import Health, Level, Selector, Target
+from simian_army.core.model.targets import PLACES
+from simian_army.core.model.tested_workloads import IMAGES, REVISION
+from simian_army.core.util.errors import PlatformError
+from simian_army.core.util.log import warn
+from simian_army.core.util.patterns import matches_patterns
 from simian_army.platforms.aws import ecs, facts
 from simian_army.platforms.aws.ecs_health import service_health
 from simian_army.platforms.aws.facts import Obj

@@ -7,7 +7,7 @@ excerpt of `docker inspect` after `docker compose up`.
 import json
 from pathlib import Path
 
-from simian_army.core.clock import SystemClock
+from simian_army.core.util.clock import SystemClock
 from simian_army.features.resilience.actions.compose import plan_compose
 from simian_army.features.resilience.actions.resolution import resolve
 from simian_army.features.resilience.planning.options import TestOptions

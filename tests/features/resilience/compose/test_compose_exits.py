@@ -5,8 +5,8 @@ from types import SimpleNamespace
 
 import pytest
 
-from simian_army.core.clock import SystemClock
-from simian_army.core.conversion import convert
+from simian_army.core.util.clock import SystemClock
+from simian_army.core.util.conversion import convert
 from simian_army.features.resilience.harness.messages import REFUSE, Step
 from simian_army.features.resilience.replica import Setup
 from simian_army.features.resilience.replicas.compose.engine import State

@@ -2,7 +2,7 @@
 
 import pytest
 
-from simian_army.core.errors import UsageError
+from simian_army.core.util.errors import UsageError
 from simian_army.features.resilience.planning.libraries import NODE_REDIS
 from simian_army.features.resilience.replicas.compose.dependencies import PROXY
 from simian_army.features.resilience.replicas.compose.docker import project_directory

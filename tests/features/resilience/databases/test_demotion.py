@@ -5,8 +5,8 @@ from datetime import timedelta
 
 import pytest
 
-from simian_army.core import values
-from simian_army.core.resilience.nouns import PROCESS
+from simian_army.core.model.resilience.nouns import PROCESS
+from simian_army.core.util import values
 from simian_army.features.resilience.estimates import expected_events
 from simian_army.features.resilience.registry import all_failures
 from simian_army.results.resilience import dependency_table

@@ -14,7 +14,7 @@ from contextlib import contextmanager
 from pathlib import Path
 from tempfile import TemporaryDirectory
 
-from simian_army.core.clock import SystemClock
+from simian_army.core.util.clock import SystemClock
 from tools.cluster.process import free_port
 from tools.figures import Figure
 

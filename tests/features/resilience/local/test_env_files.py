@@ -4,7 +4,7 @@ from pathlib import Path
 
 import pytest
 
-from simian_army.core.errors import ConfigError
+from simian_army.core.util.errors import ConfigError
 from simian_army.features.resilience.replicas.local.addresses import Address, Command, redirect
 from simian_army.features.resilience.replicas.local.env_files import MAX_BYTES, read_env_files
 

@@ -4,7 +4,7 @@ from types import SimpleNamespace
 
 import pytest
 
-from simian_army.core.resilience.experiments import STOP
+from simian_army.core.model.resilience.experiments import STOP
 from simian_army.features.resilience.harness.messages import CLOSED, Request
 from simian_army.features.resilience.harness.prober import Prober
 from simian_army.features.resilience.judging import judge

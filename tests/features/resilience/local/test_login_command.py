@@ -6,7 +6,7 @@ from types import SimpleNamespace
 
 import pytest
 
-from simian_army.core.errors import UsageError
+from simian_army.core.util.errors import UsageError
 from simian_army.features.resilience.actions.helper_commands import check_login
 from simian_army.features.resilience.harness.messages import Spec
 from simian_army.features.resilience.harness.outgoing import Outgoing

@@ -9,7 +9,7 @@ from contextlib import ExitStack
 import psutil
 import pytest
 
-from simian_army.core.clock import SystemClock
+from simian_army.core.util.clock import SystemClock
 from simian_army.features.resilience.replicas.local.addresses import Command
 from simian_army.features.resilience.replicas.local.process import Process
 from tests.real.e2e.processes import no_process_stays, processes
@@ -32,7 +32,7 @@ signal.pause()
 
 OWNER = """
 import os, pathlib, signal, sys
-from simian_army.core.clock import SystemClock
+from simian_army.core.util.clock import SystemClock
 from simian_army.features.resilience.replicas.local.process import Command, Process
 process = Process(Command(sys.argv[2:], os.environ), pathlib.Path(sys.argv[1]), SystemClock())
 signal.pause()
@@ -90,7 +90,7 @@ def test_a_command_that_cannot_start_raises_its_error(tmp_path):
 WITH_FEW_FILES = """
 import os, pathlib, resource, sys
 resource.setrlimit(resource.RLIMIT_NOFILE, (256, 1000))
-from simian_army.core.clock import SystemClock
+from simian_army.core.util.clock import SystemClock
 from simian_army.features.resilience.replicas.local.process import Command, Process, raise_file_limit
 raise_file_limit()
 process = Process(Command(["sh", "-c", "ulimit -Sn"], os.environ), pathlib.Path(sys.argv[1]), SystemClock())

@@ -10,8 +10,8 @@ from types import SimpleNamespace
 
 import pytest
 
-from simian_army.core.clock import SystemClock
-from simian_army.core.errors import ConfigError, UsageError
+from simian_army.core.util.clock import SystemClock
+from simian_army.core.util.errors import ConfigError, UsageError
 from simian_army.features.resilience.actions.process import _service, prepare_process
 from simian_army.features.resilience.actions.resolution import resolve
 from simian_army.features.resilience.harness.messages import Step

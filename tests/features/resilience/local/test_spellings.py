@@ -2,7 +2,7 @@
 
 import pytest
 
-from simian_army.core.errors import UsageError
+from simian_army.core.util.errors import UsageError
 from simian_army.features.resilience.actions.spellings import normalise
 from simian_army.features.resilience.planning.options import TestOptions
 
@@ -70,7 +70,7 @@ def test_errors_show_no_password(typed):
     ],
 )
 def test_other_forms_get_the_corrected_command(monkeypatch, typed, corrected):
-    monkeypatch.setattr("simian_army.core.printed_commands._program", lambda: "simian")
+    monkeypatch.setattr("simian_army.core.util.printed_commands._program", lambda: "simian")
     with pytest.raises(UsageError) as raised:
         local(**typed)
     assert f"`{corrected}`" in str(raised.value)

@@ -9,9 +9,9 @@ from contextlib import nullcontext
 from dataclasses import dataclass, field
 from datetime import UTC, datetime
 
-from simian_army.core.resilience.model import ResilienceReport
-from simian_army.core.resilience.nouns import PROCESS
-from simian_army.core.values import replace
+from simian_army.core.model.resilience.model import ResilienceReport
+from simian_army.core.model.resilience.nouns import PROCESS
+from simian_army.core.util.values import replace
 from simian_army.features.resilience.harness.messages import FAIL_OVER, FORWARD, REFUSE, TICK, Network, Tick
 from simian_army.features.resilience.observations.lifecycle import Launcher, Lifecycle, Termination
 from simian_army.features.resilience.observations.timeline import Restart

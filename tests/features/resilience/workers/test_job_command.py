@@ -7,7 +7,7 @@ from contextlib import closing
 import psutil
 import pytest
 
-from simian_army.core.clock import SystemClock, wait_until
+from simian_army.core.util.clock import SystemClock, wait_until
 from simian_army.features.resilience.actions.worker import read_jobs
 from simian_army.features.resilience.planning.command_line import format_command
 from simian_army.features.resilience.planning.options import TestOptions

@@ -12,7 +12,7 @@ from collections.abc import Iterator, Sequence
 from contextlib import suppress
 from functools import partial
 
-from simian_army.core.events import Phase
+from simian_army.core.events.event import Phase
 from simian_army.results.model import qualified
 from tests.real.harness.release import POLL, RUN_SECONDS, Release
 from tests.real.harness.report import Criterion

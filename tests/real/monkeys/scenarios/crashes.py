@@ -3,7 +3,7 @@
 from dataclasses import replace
 from pathlib import Path
 
-from simian_army.core.causes import CauseCode
+from simian_army.core.evidence.causes import CauseCode
 from tests.real.harness.release import POLL, RUN_SECONDS
 from tests.real.monkeys.model import Case, Scenario, chaos
 from tools.cluster.waiting import until

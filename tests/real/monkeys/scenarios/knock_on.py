@@ -4,7 +4,7 @@ from __future__ import annotations
 
 from dataclasses import replace
 
-from simian_army.core.causes import CauseCode
+from simian_army.core.evidence.causes import CauseCode
 from tests.real.monkeys.model import FRONTEND, ROUTE, Case, Scenario, chaos
 from tests.real.monkeys.workloads import (
     BUFFERING,

@@ -1,6 +1,6 @@
 """A slow Redis, whose callers keep their connections. `make latency` measures more libraries."""
 
-from simian_army.core.causes import CauseCode
+from simian_army.core.evidence.causes import CauseCode
 from tests.real.monkeys.model import INJECTOR, Case, Scenario
 from tests.real.monkeys.workloads import pooled_caller, redis_py
 from tools.cluster.api import Obj

@@ -4,7 +4,7 @@ from __future__ import annotations
 
 from dataclasses import replace
 
-from simian_army.core.causes import CauseCode
+from simian_army.core.evidence.causes import CauseCode
 from tests.real.harness.report import Criterion
 from tests.real.monkeys.model import FRONTEND, Case, Scenario
 from tests.real.monkeys.workloads import PLAIN_GO, nginx_proxy

@@ -6,7 +6,7 @@ from collections.abc import Callable, Iterator
 from contextlib import contextmanager
 from dataclasses import replace
 
-from simian_army.core.causes import CauseCode
+from simian_army.core.evidence.causes import CauseCode
 from tests.real.harness.release import POLL
 from tests.real.monkeys.model import CPU_REQUEST, FRONTEND, Case, Fixture, Scenario, chaos
 from tests.real.monkeys.workloads import delete_pod

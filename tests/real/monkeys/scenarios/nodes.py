@@ -3,7 +3,7 @@
 import os
 from dataclasses import replace
 
-from simian_army.core.causes import CauseCode
+from simian_army.core.evidence.causes import CauseCode
 from tests.real.monkeys.model import RECOVERY_SECONDS, SPARE_NODE, SPARE_TAINT, Case, Scenario, chaos
 from tests.real.monkeys.workloads import PLAIN_GO
 from tools.cluster.api import Obj

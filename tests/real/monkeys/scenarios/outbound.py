@@ -7,7 +7,7 @@ from contextlib import contextmanager
 from dataclasses import replace
 from pathlib import Path
 
-from simian_army.core.causes import CauseCode
+from simian_army.core.evidence.causes import CauseCode
 from tests.real.monkeys.model import ANNOTATED, FRONTEND, INJECTOR, Case, Scenario, chaos
 from tests.real.monkeys.workloads import allow_blackholes
 from tools.weaknesses.services import REDIS, Service

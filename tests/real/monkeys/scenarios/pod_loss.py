@@ -2,7 +2,7 @@
 
 from dataclasses import replace
 
-from simian_army.core.causes import CauseCode
+from simian_army.core.evidence.causes import CauseCode
 from tests.real.monkeys.model import Case, Scenario, chaos
 from tests.real.monkeys.workloads import PLAIN_GO, PRIMARY, redis_py, replicated_redis
 from tools.weaknesses.services import Service

@@ -8,7 +8,7 @@ from dataclasses import replace
 from functools import partial
 from pathlib import Path
 
-from simian_army.core.causes import CauseCode
+from simian_army.core.evidence.causes import CauseCode
 from tests.real.harness.report import Criterion
 from tests.real.latency.scenarios import python_caller
 from tests.real.monkeys.model import ANNOTATED, CPU_REQUEST, FRONTEND, INJECTOR, TIMED_OUT, Case, Scenario, chaos

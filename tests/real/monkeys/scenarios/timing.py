@@ -6,7 +6,7 @@ from collections.abc import Iterator
 from contextlib import contextmanager
 from dataclasses import replace
 
-from simian_army.core.causes import CauseCode
+from simian_army.core.evidence.causes import CauseCode
 from tests.real.monkeys.model import ANNOTATED, CPU_REQUEST, FRONTEND, ROUTE, Case, Scenario, chaos
 from tests.real.monkeys.workloads import PLAIN_GO, nginx, nginx_proxy
 from tools.cluster.api import Obj

@@ -6,8 +6,8 @@ from collections import deque
 from concurrent.futures import Future
 from pathlib import Path
 
-from simian_army.core.text import one_line
-from simian_army.core.threads import in_background
+from simian_army.core.util.text import one_line
+from simian_army.core.util.threads import in_background
 from simian_army.features.resilience.replicas.compose.docker import Docker, DockerError
 from simian_army.features.resilience.replicas.compose.engine import State, read_state
 from simian_army.features.resilience.replicas.compose.sandbox import Stream

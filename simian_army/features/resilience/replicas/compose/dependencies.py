@@ -5,11 +5,11 @@ from __future__ import annotations
 from collections.abc import Collection, Iterator, Mapping, Sequence
 from itertools import count
 
-from simian_army.core.errors import UsageError
-from simian_army.core.resilience.discovery import Need, Source
-from simian_army.core.resilience.model import Detail
-from simian_army.core.text import quoted, suggest_or_list
-from simian_army.core.values import Value, replace
+from simian_army.core.model.resilience.discovery import Need, Source
+from simian_army.core.model.resilience.model import Detail
+from simian_army.core.util.errors import UsageError
+from simian_army.core.util.text import quoted, suggest_or_list
+from simian_army.core.util.values import Value, replace
 from simian_army.features.resilience.harness.messages import Forward
 from simian_army.features.resilience.planning.plan import Dependency
 from simian_army.features.resilience.replicas.compose.docker import Docker

@@ -6,8 +6,8 @@ from collections.abc import Iterable, Mapping
 
 from msgspec import Struct
 
-from simian_army.core.resilience.discovery import Source
-from simian_army.core.resilience.model import ResilienceReport
+from simian_army.core.model.resilience.discovery import Source
+from simian_army.core.model.resilience.model import ResilienceReport
 from simian_army.features.resilience.planning.discovery import Findings, Peer
 from simian_army.features.resilience.planning.plan import Dependency
 from simian_army.features.resilience.replicas.compose.dependencies import Redirect, redirect_name

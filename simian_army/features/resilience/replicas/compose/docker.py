@@ -10,9 +10,9 @@ from pathlib import Path
 
 import msgspec
 
-from simian_army.core.conversion import decode
-from simian_army.core.errors import UsageError
-from simian_army.core.text import one_line
+from simian_army.core.util.conversion import decode
+from simian_army.core.util.errors import UsageError
+from simian_army.core.util.text import one_line
 
 _LIMIT = 120.0
 """The seconds that a command may take. Creating a container can be slow, since it fills the anonymous volumes."""

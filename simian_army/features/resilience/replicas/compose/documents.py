@@ -7,9 +7,9 @@ from typing import Any
 
 import msgspec
 
-from simian_army.core.model import Json
-from simian_army.core.resilience.names import TEST_VARIABLE
-from simian_army.core.values import Value
+from simian_army.core.model.entities import Json
+from simian_army.core.model.resilience.names import TEST_VARIABLE
+from simian_army.core.util.values import Value
 from simian_army.features.resilience.replicas.compose.dependencies import Redirect
 from simian_army.features.resilience.replicas.compose.service import Service
 from simian_army.features.resilience.replicas.harness_command import COMPOSE_MODULES, harness_command

@@ -7,9 +7,9 @@ from datetime import datetime
 
 from msgspec import field
 
-from simian_army.core.errors import UsageError
-from simian_army.core.text import maybe_quoted, quoted, split_url
-from simian_army.core.values import Value
+from simian_army.core.util.errors import UsageError
+from simian_army.core.util.text import maybe_quoted, quoted, split_url
+from simian_army.core.util.values import Value
 from simian_army.features.resilience.replicas.compose.docker import Docker, DockerError
 
 _COMPOSE = "com.docker.compose"

@@ -2,8 +2,8 @@
 
 from __future__ import annotations
 
-from simian_army.core.errors import UsageError
-from simian_army.core.text import quoted
+from simian_army.core.util.errors import UsageError
+from simian_army.core.util.text import quoted
 from simian_army.features.resilience.replicas.compose.docker import Docker
 from simian_army.features.resilience.replicas.compose.engine import Image, find_image
 from simian_army.features.resilience.replicas.compose.project import Project

@@ -6,7 +6,7 @@ import re
 from collections.abc import Iterator, Sequence
 from typing import NamedTuple
 
-from simian_army.core.values import Value
+from simian_army.core.util.values import Value
 from simian_army.features.resilience.replicas.compose.engine import Container
 from simian_army.features.resilience.replicas.compose.project import Definition, Requirement, tcp_ports
 from simian_army.features.resilience.replicas.compose.service import Service

@@ -5,13 +5,13 @@ from __future__ import annotations
 from collections.abc import Iterator, Mapping
 from pathlib import Path
 
-from simian_army.core.errors import Refused, UsageError
-from simian_army.core.resilience.model import OpeningNote, ResilienceReport
-from simian_army.core.resilience.names import COMPOSE_KIND, DEPENDENCY
-from simian_army.core.resilience.nouns import CONTAINER
-from simian_army.core.resilience.settings import ResilienceSettings
-from simian_army.core.text import join_first, printable
-from simian_army.core.values import Value, replace
+from simian_army.core.model.resilience.model import OpeningNote, ResilienceReport
+from simian_army.core.model.resilience.names import COMPOSE_KIND, DEPENDENCY
+from simian_army.core.model.resilience.nouns import CONTAINER
+from simian_army.core.model.resilience.settings import ResilienceSettings
+from simian_army.core.util.errors import Refused, UsageError
+from simian_army.core.util.text import join_first, printable
+from simian_army.core.util.values import Value, replace
 from simian_army.features.resilience.harness.attached import Probing
 from simian_army.features.resilience.planning.languages import infer_language
 from simian_army.features.resilience.planning.options import TestOptions

@@ -9,11 +9,11 @@ from typing import Any
 
 import msgspec
 
-from simian_army.core.conversion import convert, decode
-from simian_army.core.errors import UsageError
-from simian_army.core.model import Json
-from simian_army.core.text import quoted, suggest_or_list
-from simian_army.core.values import Value, replace
+from simian_army.core.model.entities import Json
+from simian_army.core.util.conversion import convert, decode
+from simian_army.core.util.errors import UsageError
+from simian_army.core.util.text import quoted, suggest_or_list
+from simian_army.core.util.values import Value, replace
 from simian_army.features.resilience.replicas.compose.docker import Docker, DockerError
 
 _TCP_PORTS = re.compile(r"([0-9]{1,5})(?:-([0-9]{1,5}))?(?:/tcp)?")

@@ -10,9 +10,9 @@ from contextlib import contextmanager, suppress
 
 import msgspec
 
-from simian_army.core.conversion import decode
-from simian_army.core.resilience.model import Progress
-from simian_army.core.resilience.nouns import CONTAINER
+from simian_army.core.model.resilience.model import Progress
+from simian_army.core.model.resilience.nouns import CONTAINER
+from simian_army.core.util.conversion import decode
 from simian_army.features.resilience.fixes import Fix, NoLivenessProbes, StartupProbe
 from simian_army.features.resilience.harness.attached import HEALTH, STARTED, Health
 from simian_army.features.resilience.harness.messages import FORWARD, TICK, Headers, Step, encode

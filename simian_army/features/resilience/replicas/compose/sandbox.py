@@ -12,7 +12,7 @@ from contextlib import suppress
 from pathlib import Path
 from queue import SimpleQueue
 
-from simian_army.core.threads import in_background
+from simian_army.core.util.threads import in_background
 from simian_army.features.resilience.replicas.compose import reaper
 from simian_army.features.resilience.replicas.compose.docker import Docker, project_directory
 from simian_army.features.resilience.replicas.compose.documents import LABEL

@@ -5,10 +5,10 @@ from __future__ import annotations
 import math
 from collections.abc import Sequence
 
-from simian_army.core.durations import parse_duration
-from simian_army.core.errors import UsageError
-from simian_army.core.text import join_first, quoted, whole_number
-from simian_army.core.values import Value
+from simian_army.core.util.durations import parse_duration
+from simian_army.core.util.errors import UsageError
+from simian_army.core.util.text import join_first, quoted, whole_number
+from simian_army.core.util.values import Value
 from simian_army.features.resilience.replicas.compose.engine import Image, Inventory
 from simian_army.features.resilience.replicas.compose.project import Definition, Project, tcp_ports
 from simian_army.features.resilience.replicas.local.addresses import Command

@@ -5,14 +5,14 @@ from __future__ import annotations
 from collections.abc import Iterator
 from contextlib import suppress
 
-from simian_army.core.errors import PlatformError, Refused
-from simian_army.core.kubernetes.label_selectors import compile_selector
-from simian_army.core.kubernetes.rules import parse_quantity
-from simian_army.core.model import Json
-from simian_army.core.ports.kubernetes import KubernetesResiliencePort
-from simian_army.core.printed_commands import setting
-from simian_army.core.resilience.names import SIDECAR, STEP
-from simian_army.core.text import join_first
+from simian_army.core.model.entities import Json
+from simian_army.core.model.kubernetes.label_selectors import compile_selector
+from simian_army.core.model.kubernetes.rules import parse_quantity
+from simian_army.core.model.resilience.names import SIDECAR, STEP
+from simian_army.core.plugins.ports.kubernetes import KubernetesResiliencePort
+from simian_army.core.util.errors import PlatformError, Refused
+from simian_army.core.util.printed_commands import setting
+from simian_army.core.util.text import join_first
 from simian_army.features.resilience.replicas.kubernetes.likeness import SCC
 from simian_army.features.resilience.replicas.kubernetes.manifest import GATE, PodDesign
 from simian_army.features.resilience.replicas.kubernetes.workload import NEEDS_LINUX, runs_on_windows

@@ -4,8 +4,8 @@ from __future__ import annotations
 
 from collections.abc import Iterator, Mapping
 
-from simian_army.core.resilience.model import ResilienceReport
-from simian_army.core.resilience.routes import REQUESTS
+from simian_army.core.model.resilience.model import ResilienceReport
+from simian_army.core.model.resilience.routes import REQUESTS
 from simian_army.features.resilience.replicas.kubernetes.dependencies import Redirect
 from simian_army.features.resilience.replicas.kubernetes.workload import Workload
 from simian_army.platforms.kubernetes.declared_dependencies import DEPENDENCIES

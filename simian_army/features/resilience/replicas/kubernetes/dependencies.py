@@ -6,15 +6,15 @@ from collections.abc import Iterator, Mapping, Sequence
 from contextlib import suppress
 from typing import Self
 
-from simian_army.core.errors import Forbidden, PlatformError
-from simian_army.core.kubernetes.services import routing_services
-from simian_army.core.model import Json
-from simian_army.core.patterns import matches_patterns
-from simian_army.core.ports.kubernetes import KubernetesResiliencePort
-from simian_army.core.printed_commands import setting
-from simian_army.core.resilience.discovery import Need, Source
-from simian_army.core.text import maybe_quoted
-from simian_army.core.values import Value, replace
+from simian_army.core.model.entities import Json
+from simian_army.core.model.kubernetes.services import routing_services
+from simian_army.core.model.resilience.discovery import Need, Source
+from simian_army.core.plugins.ports.kubernetes import KubernetesResiliencePort
+from simian_army.core.util.errors import Forbidden, PlatformError
+from simian_army.core.util.patterns import matches_patterns
+from simian_army.core.util.printed_commands import setting
+from simian_army.core.util.text import maybe_quoted
+from simian_army.core.util.values import Value, replace
 from simian_army.features.resilience.planning.options import TestOptions
 from simian_army.features.resilience.planning.plan import MAX_DEPENDENCIES, Dependency
 from simian_army.features.resilience.replicas.kubernetes.endpoint import tcp_ports

@@ -7,13 +7,13 @@ from contextlib import suppress
 
 from msgspec import Struct
 
-from simian_army.core.errors import Forbidden, PlatformError
-from simian_army.core.kubernetes.services import selecting_services
-from simian_army.core.model import Json
-from simian_army.core.ports.kubernetes import KubernetesResiliencePort
-from simian_army.core.resilience.discovery import Source
-from simian_army.core.resilience.model import ResilienceReport
-from simian_army.core.values import replace
+from simian_army.core.model.entities import Json
+from simian_army.core.model.kubernetes.services import selecting_services
+from simian_army.core.model.resilience.discovery import Source
+from simian_army.core.model.resilience.model import ResilienceReport
+from simian_army.core.plugins.ports.kubernetes import KubernetesResiliencePort
+from simian_army.core.util.errors import Forbidden, PlatformError
+from simian_army.core.util.values import replace
 from simian_army.features.resilience.planning.discovery import Findings, Peer
 from simian_army.features.resilience.replicas.kubernetes.annotations import matching_annotations
 from simian_army.features.resilience.replicas.kubernetes.dependencies import Finder, Redirect, check_mesh, within_limit

@@ -4,8 +4,8 @@ from __future__ import annotations
 
 import re
 
-from simian_army.core.kubernetes.label_selectors import Labels
-from simian_army.core.model import Json
+from simian_army.core.model.entities import Json
+from simian_army.core.model.kubernetes.label_selectors import Labels
 from simian_army.platforms.kubernetes.facts import at, items_at
 from simian_army.platforms.kubernetes.pod_states import containers_of
 

@@ -5,14 +5,14 @@ from __future__ import annotations
 import re
 from collections.abc import Iterable, Iterator, Mapping, Sequence
 
-from simian_army.core.errors import Refused
-from simian_army.core.manual_pages import manual_page
-from simian_army.core.model import Json
-from simian_army.core.resilience.discovery import RequestPath, Source
-from simian_army.core.resilience.masking import PAYLOADS
-from simian_army.core.resilience.routes import GET, MAX_BODY_BYTES, MAX_ROUTES, PATH, REQUESTS, HttpRequest
-from simian_army.core.text import maybe_quoted, quoted
-from simian_army.core.values import Value
+from simian_army.core.model.entities import Json
+from simian_army.core.model.resilience.discovery import RequestPath, Source
+from simian_army.core.model.resilience.masking import PAYLOADS
+from simian_army.core.model.resilience.routes import GET, MAX_BODY_BYTES, MAX_ROUTES, PATH, REQUESTS, HttpRequest
+from simian_army.core.util.errors import Refused
+from simian_army.core.util.manual_pages import manual_page
+from simian_army.core.util.text import maybe_quoted, quoted
+from simian_army.core.util.values import Value
 from simian_army.features.resilience.planning.languages import Language, infer_language
 from simian_army.features.resilience.planning.options import TestOptions
 from simian_army.features.resilience.planning.plan import Endpoint, candidate_paths

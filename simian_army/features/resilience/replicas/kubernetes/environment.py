@@ -5,11 +5,11 @@ from __future__ import annotations
 import json
 from collections.abc import Collection, Mapping
 
-from simian_army.core.errors import Refused
-from simian_army.core.model import Json
-from simian_army.core.printed_commands import kubectl, setting
-from simian_army.core.resilience.names import TEST_ENV, TEST_VARIABLE
-from simian_army.core.text import join_first, quoted
+from simian_army.core.model.entities import Json
+from simian_army.core.model.resilience.names import TEST_ENV, TEST_VARIABLE
+from simian_army.core.util.errors import Refused
+from simian_army.core.util.printed_commands import kubectl, setting
+from simian_army.core.util.text import join_first, quoted
 from simian_army.features.resilience.replicas.kubernetes.workload import Workload
 from simian_army.platforms.kubernetes.facts import at, items_at
 from simian_army.platforms.kubernetes.pod_states import containers_of

@@ -4,7 +4,7 @@ from __future__ import annotations
 
 from collections.abc import Sequence
 
-from simian_army.core.model import Json
+from simian_army.core.model.entities import Json
 from simian_army.features.resilience.replicas.kubernetes.lifecycle import REPORTING_DELAY, probe_window
 from simian_army.features.resilience.replicas.kubernetes.pod_status import long_running, unix_time, with_event
 from simian_army.platforms.kubernetes.facts import at

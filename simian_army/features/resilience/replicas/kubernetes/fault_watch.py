@@ -8,13 +8,13 @@ from itertools import product
 
 from msgspec import Struct, field
 
-from simian_army.core import marks
-from simian_army.core.errors import LedgerError, PlatformError
-from simian_army.core.model import Json, Target
-from simian_army.core.ports.kubernetes import KubernetesResiliencePort
-from simian_army.core.resilience.names import TEST_POD
-from simian_army.core.resilience.overlaps import ActiveFault, FleetProgress, describe_overlap
-from simian_army.core.text import maybe_quoted
+from simian_army.core.model import marks
+from simian_army.core.model.entities import Json, Target
+from simian_army.core.model.resilience.names import TEST_POD
+from simian_army.core.model.resilience.overlaps import ActiveFault, FleetProgress, describe_overlap
+from simian_army.core.plugins.ports.kubernetes import KubernetesResiliencePort
+from simian_army.core.util.errors import LedgerError, PlatformError
+from simian_army.core.util.text import maybe_quoted
 from simian_army.features.resilience.replicas.kubernetes.discovery import PodDiscovery
 from simian_army.platforms.kubernetes.facts import at
 from simian_army.platforms.kubernetes.footprint import read_footprint

@@ -5,13 +5,13 @@ from __future__ import annotations
 import json
 from collections.abc import Callable, Iterator, Mapping, Sequence
 
-from simian_army.core import marks
-from simian_army.core.errors import PlatformError, Refused
-from simian_army.core.kubernetes.label_selectors import Labels, compile_selector
-from simian_army.core.kubernetes.services import selecting_services
-from simian_army.core.model import Json
-from simian_army.core.ports.kubernetes import KubernetesResiliencePort
-from simian_army.core.values import Value
+from simian_army.core.model import marks
+from simian_army.core.model.entities import Json
+from simian_army.core.model.kubernetes.label_selectors import Labels, compile_selector
+from simian_army.core.model.kubernetes.services import selecting_services
+from simian_army.core.plugins.ports.kubernetes import KubernetesResiliencePort
+from simian_army.core.util.errors import PlatformError, Refused
+from simian_army.core.util.values import Value
 from simian_army.features.resilience.replicas.kubernetes.mesh import MESH_LABELS
 from simian_army.features.resilience.replicas.kubernetes.scheduling import repelling_selectors
 from simian_army.features.resilience.replicas.kubernetes.surroundings import Surroundings

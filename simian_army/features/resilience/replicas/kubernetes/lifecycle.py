@@ -5,7 +5,7 @@ from __future__ import annotations
 import re
 from collections.abc import Sequence
 
-from simian_army.core.model import Json
+from simian_army.core.model.entities import Json
 from simian_army.features.resilience.observations.lifecycle import Lifecycle
 from simian_army.platforms.kubernetes.facts import at, items_at
 

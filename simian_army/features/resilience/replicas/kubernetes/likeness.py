@@ -7,9 +7,9 @@ from collections.abc import Iterator, Mapping, Sequence
 from copy import deepcopy
 from typing import Any
 
-from simian_army.core.model import Json
-from simian_army.core.resilience.model import Detail
-from simian_army.core.values import Value
+from simian_army.core.model.entities import Json
+from simian_army.core.model.resilience.model import Detail
+from simian_army.core.util.values import Value
 from simian_army.features.resilience.replicas.kubernetes.pod_status import statuses_of
 from simian_army.platforms.kubernetes.facts import at, items_at
 from simian_army.platforms.kubernetes.pod_states import containers_of

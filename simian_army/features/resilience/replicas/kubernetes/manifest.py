@@ -7,11 +7,11 @@ from collections.abc import Iterator, Mapping
 from copy import deepcopy
 from typing import Any
 
-from simian_army.core.kubernetes.containers import restricted_context
-from simian_army.core.model import Json
-from simian_army.core.resilience.names import SIDECAR, STEP
-from simian_army.core.resilience.settings import ResilienceSettings
-from simian_army.core.values import Value, replace
+from simian_army.core.model.entities import Json
+from simian_army.core.model.kubernetes.containers import restricted_context
+from simian_army.core.model.resilience.names import SIDECAR, STEP
+from simian_army.core.model.resilience.settings import ResilienceSettings
+from simian_army.core.util.values import Value, replace
 from simian_army.features.resilience.harness.messages import HEADER_FOLDER, Forward, Step, encode
 from simian_army.features.resilience.replicas.harness_command import PYTHON, harness_command
 from simian_army.features.resilience.replicas.harness_spec import harness_spec

@@ -5,9 +5,9 @@ from __future__ import annotations
 from collections.abc import Collection, Mapping, Sequence
 from contextlib import suppress
 
-from simian_army.core.errors import PlatformError
-from simian_army.core.model import Json
-from simian_army.core.ports.kubernetes import KubernetesResiliencePort
+from simian_army.core.model.entities import Json
+from simian_army.core.plugins.ports.kubernetes import KubernetesResiliencePort
+from simian_army.core.util.errors import PlatformError
 from simian_army.features.resilience.replicas.kubernetes.workload import Workload
 from simian_army.platforms.kubernetes.facts import at
 from simian_army.platforms.kubernetes.pod_states import containers_of

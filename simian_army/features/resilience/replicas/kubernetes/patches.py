@@ -7,8 +7,8 @@ from collections.abc import Sequence
 from copy import deepcopy
 from typing import Any, assert_never
 
-from simian_army.core.model import Json
-from simian_army.core.resilience.model import VerifiedPatch
+from simian_army.core.model.entities import Json
+from simian_army.core.model.resilience.model import VerifiedPatch
 from simian_army.features.resilience.fixes import (
     Fix,
     LongerGracePeriod,

@@ -6,14 +6,14 @@ from collections.abc import Callable, Collection, Iterator, Mapping, Sequence
 from pathlib import Path
 from typing import Any
 
-from simian_army.core.errors import Refused
-from simian_army.core.model import Json, Target
-from simian_army.core.ports.kubernetes import KubernetesResiliencePort
-from simian_army.core.printed_commands import simian
-from simian_army.core.resilience.model import Detail, OpeningNote, ResilienceReport
-from simian_army.core.resilience.names import DEPENDENCY, SHUTDOWN, TEST_ENV, TEST_POD
-from simian_army.core.subjects import REVISION
-from simian_army.core.values import Value, replace
+from simian_army.core.model.entities import Json, Target
+from simian_army.core.model.resilience.model import Detail, OpeningNote, ResilienceReport
+from simian_army.core.model.resilience.names import DEPENDENCY, SHUTDOWN, TEST_ENV, TEST_POD
+from simian_army.core.model.tested_workloads import REVISION
+from simian_army.core.plugins.ports.kubernetes import KubernetesResiliencePort
+from simian_army.core.util.errors import Refused
+from simian_army.core.util.printed_commands import simian
+from simian_army.core.util.values import Value, replace
 from simian_army.features.resilience.planning.options import TestOptions
 from simian_army.features.resilience.planning.package_manifests import find_libraries
 from simian_army.features.resilience.planning.plan import Plan

@@ -5,15 +5,15 @@ from __future__ import annotations
 from collections.abc import Sequence
 from contextlib import suppress
 
-from simian_army.core.errors import Conflict, Forbidden, Gone, PlatformError, Unknown
-from simian_army.core.model import Json, Target
-from simian_army.core.ports.kubernetes import KubernetesResiliencePort
-from simian_army.core.printed_commands import setting
-from simian_army.core.resilience.model import Progress
-from simian_army.core.resilience.names import SIDECAR, STEP
-from simian_army.core.text import one_line
-from simian_army.core.threads import start_thread
-from simian_army.core.values import replace
+from simian_army.core.model.entities import Json, Target
+from simian_army.core.model.resilience.model import Progress
+from simian_army.core.model.resilience.names import SIDECAR, STEP
+from simian_army.core.plugins.ports.kubernetes import KubernetesResiliencePort
+from simian_army.core.util.errors import Conflict, Forbidden, Gone, PlatformError, Unknown
+from simian_army.core.util.printed_commands import setting
+from simian_army.core.util.text import one_line
+from simian_army.core.util.threads import start_thread
+from simian_army.core.util.values import replace
 from simian_army.features.resilience.harness.messages import TICK, Step, encode
 from simian_army.features.resilience.observations.lifecycle import Lifecycle, Termination
 from simian_army.features.resilience.observations.timeline import Restart

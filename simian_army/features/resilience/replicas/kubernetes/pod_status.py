@@ -7,9 +7,9 @@ from contextlib import suppress
 from datetime import datetime
 from typing import Any
 
-from simian_army.core.kubernetes.containers import long_running_containers
-from simian_army.core.model import Json
-from simian_army.core.resilience.names import SIDECAR
+from simian_army.core.model.entities import Json
+from simian_army.core.model.kubernetes.containers import long_running_containers
+from simian_army.core.model.resilience.names import SIDECAR
 from simian_army.features.resilience.observations.lifecycle import HookFailure, Termination
 from simian_army.features.resilience.observations.timeline import Restart
 from simian_army.features.resilience.replicas.kubernetes.lifecycle import only_sleeps

@@ -6,9 +6,9 @@ from collections.abc import Callable, Sequence
 
 from msgspec import Struct
 
-from simian_army.core.model import Json
-from simian_army.core.resilience.model import Progress, VerifiedPatch
-from simian_army.core.resilience.names import CLEANUP_GRACE
+from simian_army.core.model.entities import Json
+from simian_army.core.model.resilience.model import Progress, VerifiedPatch
+from simian_army.core.model.resilience.names import CLEANUP_GRACE
 from simian_army.features.resilience.fixes import Fix
 from simian_army.features.resilience.replica import NotTested, Setup, Waiting, wait_silently
 from simian_army.features.resilience.replicas.kubernetes.mesh import describe_interception, proxy_of

@@ -5,13 +5,13 @@ from __future__ import annotations
 from collections.abc import Sequence
 from decimal import Decimal
 
-from simian_army.core.errors import Refused
-from simian_army.core.kubernetes.capacity import pod_total
-from simian_army.core.kubernetes.label_selectors import compile_selector
-from simian_army.core.kubernetes.rules import parse_quantity
-from simian_army.core.model import Json
-from simian_army.core.printed_commands import setting
-from simian_army.core.text import counted
+from simian_army.core.model.entities import Json
+from simian_army.core.model.kubernetes.capacity import pod_total
+from simian_army.core.model.kubernetes.label_selectors import compile_selector
+from simian_army.core.model.kubernetes.rules import parse_quantity
+from simian_army.core.util.errors import Refused
+from simian_army.core.util.printed_commands import setting
+from simian_army.core.util.text import counted
 from simian_army.features.resilience.replicas.kubernetes.resources import format_quantity
 from simian_army.platforms.kubernetes.facts import at, items_at
 

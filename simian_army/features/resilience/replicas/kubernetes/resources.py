@@ -6,11 +6,11 @@ import math
 from collections.abc import Sequence
 from decimal import Decimal
 
-from simian_army.core.errors import Refused
-from simian_army.core.kubernetes.capacity import pod_total
-from simian_army.core.kubernetes.rules import parse_quantity
-from simian_army.core.model import Json
-from simian_army.core.resilience.settings import SIDECAR_LIMITS, SIDECAR_REQUESTS, ResilienceSettings
+from simian_army.core.model.entities import Json
+from simian_army.core.model.kubernetes.capacity import pod_total
+from simian_army.core.model.kubernetes.rules import parse_quantity
+from simian_army.core.model.resilience.settings import SIDECAR_LIMITS, SIDECAR_REQUESTS, ResilienceSettings
+from simian_army.core.util.errors import Refused
 from simian_army.platforms.kubernetes.facts import at, items_at
 
 _MEBIBYTE = 2**20

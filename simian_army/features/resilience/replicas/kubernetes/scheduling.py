@@ -5,12 +5,12 @@ from __future__ import annotations
 from collections.abc import Iterator
 from typing import Any
 
-from simian_army.core.errors import Forbidden, PlatformError, Refused
-from simian_army.core.kubernetes.label_selectors import Labels, compile_selector
-from simian_army.core.model import Json
-from simian_army.core.ports.kubernetes import KubernetesResiliencePort
-from simian_army.core.printed_commands import kubectl
-from simian_army.core.resilience.model import Detail
+from simian_army.core.model.entities import Json
+from simian_army.core.model.kubernetes.label_selectors import Labels, compile_selector
+from simian_army.core.model.resilience.model import Detail
+from simian_army.core.plugins.ports.kubernetes import KubernetesResiliencePort
+from simian_army.core.util.errors import Forbidden, PlatformError, Refused
+from simian_army.core.util.printed_commands import kubectl
 from simian_army.platforms.kubernetes.facts import at, items_at
 
 PRIORITY_CLASSES = "priorityclasses.scheduling.k8s.io"

@@ -5,11 +5,11 @@ from __future__ import annotations
 import re
 from collections.abc import Iterable, Sequence
 
-from simian_army.core.errors import Refused, UsageError
-from simian_army.core.model import Json
-from simian_army.core.resilience.masking import CREDENTIAL_EXPOSED, carries_credential
-from simian_army.core.resilience.names import SECRET_HEADERS
-from simian_army.core.values import Value
+from simian_army.core.model.entities import Json
+from simian_army.core.model.resilience.masking import CREDENTIAL_EXPOSED, carries_credential
+from simian_army.core.model.resilience.names import SECRET_HEADERS
+from simian_army.core.util.errors import Refused, UsageError
+from simian_army.core.util.values import Value
 from simian_army.features.resilience.planning.options import TestOptions
 from simian_army.platforms.kubernetes.facts import at
 

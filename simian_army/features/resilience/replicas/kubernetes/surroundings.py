@@ -4,11 +4,11 @@ from __future__ import annotations
 
 from collections.abc import Callable, Collection, Iterable, Iterator, Mapping, Sequence
 
-from simian_army.core.errors import Forbidden, PlatformError
-from simian_army.core.model import Json
-from simian_army.core.ports.kubernetes import KubernetesResiliencePort
-from simian_army.core.resilience.model import Detail
-from simian_army.core.values import Value
+from simian_army.core.model.entities import Json
+from simian_army.core.model.resilience.model import Detail
+from simian_army.core.plugins.ports.kubernetes import KubernetesResiliencePort
+from simian_army.core.util.errors import Forbidden, PlatformError
+from simian_army.core.util.values import Value
 from simian_army.features.resilience.replicas.kubernetes.mesh import find_proxy, read_mesh_policies
 from simian_army.features.resilience.replicas.kubernetes.workload import Workload
 from simian_army.platforms.kubernetes.facts import at, items_at, ready

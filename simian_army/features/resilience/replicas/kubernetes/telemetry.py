@@ -7,8 +7,8 @@ from collections.abc import Iterator
 from copy import deepcopy
 from typing import Any
 
-from simian_army.core.model import Json
-from simian_army.core.values import Value
+from simian_army.core.model.entities import Json
+from simian_army.core.util.values import Value
 from simian_army.platforms.kubernetes.facts import at, items_at
 from simian_army.platforms.kubernetes.pod_states import containers_of
 

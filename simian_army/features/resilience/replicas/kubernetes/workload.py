@@ -6,11 +6,11 @@ import math
 import re
 from collections.abc import Iterator, Sequence
 
-from simian_army.core.errors import Refused
-from simian_army.core.kubernetes.label_selectors import Labels, selector_to_query
-from simian_army.core.model import Json, Target
-from simian_army.core.ports.kubernetes import KubernetesResiliencePort
-from simian_army.core.values import Value
+from simian_army.core.model.entities import Json, Target
+from simian_army.core.model.kubernetes.label_selectors import Labels, selector_to_query
+from simian_army.core.plugins.ports.kubernetes import KubernetesResiliencePort
+from simian_army.core.util.errors import Refused
+from simian_army.core.util.values import Value
 from simian_army.platforms.kubernetes.declared_dependencies import listed_words
 from simian_army.platforms.kubernetes.facts import at, items_at
 from simian_army.platforms.kubernetes.pod_settings import used_config_maps

@@ -5,10 +5,10 @@ from __future__ import annotations
 import re
 from collections.abc import Iterable
 
-from simian_army.core.errors import Refused
-from simian_army.core.model import Json
-from simian_army.core.printed_commands import kubectl
-from simian_army.core.resilience.routes import HttpRequest
+from simian_army.core.model.entities import Json
+from simian_army.core.model.resilience.routes import HttpRequest
+from simian_army.core.util.errors import Refused
+from simian_army.core.util.printed_commands import kubectl
 from simian_army.platforms.kubernetes.facts import at
 
 WRITES = "simian-army/writes"

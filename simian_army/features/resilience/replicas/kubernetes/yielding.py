@@ -8,11 +8,11 @@ from typing import Self
 
 from msgspec import Struct, field
 
-from simian_army.core.errors import PlatformError, Yielded
-from simian_army.core.model import Json
-from simian_army.core.ports.kubernetes import KubernetesResiliencePort
-from simian_army.core.resilience.model import Progress
-from simian_army.core.text import one_line
+from simian_army.core.model.entities import Json
+from simian_army.core.model.resilience.model import Progress
+from simian_army.core.plugins.ports.kubernetes import KubernetesResiliencePort
+from simian_army.core.util.errors import PlatformError, Yielded
+from simian_army.core.util.text import one_line
 from simian_army.features.resilience.replica import NotTested
 from simian_army.features.resilience.replicas.kubernetes.pod import RunningPod
 from simian_army.features.resilience.replicas.kubernetes.surroundings import find_cordoned

@@ -9,9 +9,9 @@ import re
 from collections.abc import Iterator, Mapping, Sequence
 from typing import NamedTuple
 
-from simian_army.core.errors import ConfigError, Mistake
-from simian_army.core.resilience.addresses import DEFAULT_PORTS
-from simian_army.core.values import Value, replace
+from simian_army.core.model.resilience.addresses import DEFAULT_PORTS
+from simian_army.core.util.errors import ConfigError, Mistake
+from simian_army.core.util.values import Value, replace
 from simian_army.features.resilience.replicas.local.env_files import FileVariables
 
 LOOPBACK = "127.0.0.1"

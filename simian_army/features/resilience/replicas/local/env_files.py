@@ -20,10 +20,10 @@ from typing import NamedTuple
 from dotenv.parser import parse_stream
 from dotenv.variables import Variable, parse_variables
 
-from simian_army.core.errors import ConfigError, Mistake
-from simian_army.core.grouping import group_by
-from simian_army.core.text import decode
-from simian_army.core.values import Value
+from simian_army.core.util.errors import ConfigError, Mistake
+from simian_army.core.util.grouping import group_by
+from simian_army.core.util.text import decode
+from simian_army.core.util.values import Value
 
 DEFAULT_FILES = (".env", ".env.local")
 MAX_BYTES = 128 * 1024

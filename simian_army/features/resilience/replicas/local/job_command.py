@@ -10,7 +10,7 @@ from pathlib import Path
 
 from msgspec import Struct, field
 
-from simian_army.core.clock import Clock
+from simian_army.core.util.clock import Clock
 from simian_army.features.resilience.planning.jobs import JobEnd
 from simian_army.features.resilience.replica import NotTested
 from simian_army.features.resilience.replicas.local.addresses import Command

@@ -12,7 +12,7 @@ from pathlib import Path, PurePath
 
 import psutil
 
-from simian_army.core.values import Value
+from simian_army.core.util.values import Value
 from simian_army.features.resilience.observations.lifecycle import Launcher
 
 DOCKER_WARNING = (

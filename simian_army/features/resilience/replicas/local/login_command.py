@@ -13,7 +13,7 @@ import subprocess
 from contextlib import suppress
 from typing import IO, cast
 
-from simian_army.core.threads import in_background
+from simian_army.core.util.threads import in_background
 from simian_army.features.resilience.harness.messages import TICK, Headers
 from simian_army.features.resilience.replica import NotTested, Replica
 

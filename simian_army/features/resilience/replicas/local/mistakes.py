@@ -8,8 +8,8 @@ from concurrent.futures import wait
 from contextlib import suppress
 from ipaddress import ip_address
 
-from simian_army.core.text import join_first, printable
-from simian_army.core.threads import in_background
+from simian_army.core.util.text import join_first, printable
+from simian_army.core.util.threads import in_background
 from simian_army.features.resilience.planning.discovery import Peer
 from simian_army.features.resilience.planning.plan import UNKNOWN_PORT
 from simian_army.features.resilience.replica import NotTested

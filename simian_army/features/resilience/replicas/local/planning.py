@@ -7,15 +7,15 @@ from contextlib import ExitStack, contextmanager
 from datetime import timedelta
 from pathlib import Path
 
-from simian_army.core.errors import Refused
-from simian_army.core.resilience.discovery import Need, RequestPath, Source
-from simian_army.core.resilience.model import Detail, ResilienceReport
-from simian_army.core.resilience.names import DEPENDENCY, KIND, SCOPE, SHUTDOWN
-from simian_army.core.resilience.nouns import PROCESS
-from simian_army.core.resilience.routes import HttpRequest, names_of
-from simian_army.core.resilience.settings import ResilienceSettings
-from simian_army.core.text import join_first
-from simian_army.core.values import Value, replace
+from simian_army.core.model.resilience.discovery import Need, RequestPath, Source
+from simian_army.core.model.resilience.model import Detail, ResilienceReport
+from simian_army.core.model.resilience.names import DEPENDENCY, KIND, SCOPE, SHUTDOWN
+from simian_army.core.model.resilience.nouns import PROCESS
+from simian_army.core.model.resilience.routes import HttpRequest, names_of
+from simian_army.core.model.resilience.settings import ResilienceSettings
+from simian_army.core.util.errors import Refused
+from simian_army.core.util.text import join_first
+from simian_army.core.util.values import Value, replace
 from simian_army.features.resilience.planning.languages import infer_language
 from simian_army.features.resilience.planning.options import TestOptions
 from simian_army.features.resilience.planning.package_manifests import find_libraries

@@ -10,7 +10,7 @@ from random import Random
 
 import psutil
 
-from simian_army.core.values import replace
+from simian_army.core.util.values import replace
 from simian_army.features.resilience.replicas.local.addresses import Command
 from simian_army.features.resilience.replicas.local.sockets import IPV4, LOOPBACKS, sockets_of
 

@@ -15,8 +15,8 @@ from contextlib import suppress
 from pathlib import Path
 from typing import IO, cast
 
-from simian_army.core.clock import Clock
-from simian_army.core.threads import in_background
+from simian_army.core.util.clock import Clock
+from simian_army.core.util.threads import in_background
 from simian_army.features.resilience.replicas.local import supervisor
 from simian_army.features.resilience.replicas.local.addresses import Command
 from simian_army.features.resilience.replicas.local.supervisor import Exit, Launch, Start

@@ -10,9 +10,9 @@ from random import Random
 
 from msgspec import Struct
 
-from simian_army.core.clock import wait_until
-from simian_army.core.resilience.model import Progress
-from simian_army.core.values import replace
+from simian_army.core.model.resilience.model import Progress
+from simian_army.core.util.clock import wait_until
+from simian_army.core.util.values import replace
 from simian_army.features.resilience.fixes import Fix, NoLivenessProbes
 from simian_army.features.resilience.harness.messages import Step
 from simian_army.features.resilience.planning.discovery import Peer

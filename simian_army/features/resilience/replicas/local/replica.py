@@ -16,11 +16,11 @@ from pathlib import Path
 
 import psutil
 
-from simian_army.core.clock import Clock, wait_until
-from simian_army.core.resilience.model import Progress
-from simian_army.core.resilience.nouns import PROCESS
-from simian_army.core.threads import in_background
-from simian_army.core.values import Value, replace
+from simian_army.core.model.resilience.model import Progress
+from simian_army.core.model.resilience.nouns import PROCESS
+from simian_army.core.util.clock import Clock, wait_until
+from simian_army.core.util.threads import in_background
+from simian_army.core.util.values import Value, replace
 from simian_army.features.resilience.fixes import NoLivenessProbes, StartupProbe
 from simian_army.features.resilience.harness.databases.tap import Taps
 from simian_army.features.resilience.harness.harness import Harness

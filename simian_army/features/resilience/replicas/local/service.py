@@ -6,8 +6,8 @@ import signal
 from collections.abc import Mapping
 from pathlib import PurePath
 
-from simian_army.core.resilience.routes import HttpRequest
-from simian_army.core.values import Value
+from simian_army.core.model.resilience.routes import HttpRequest
+from simian_army.core.util.values import Value
 from simian_army.features.resilience.harness.prober import Probe
 from simian_army.features.resilience.replicas.local.addresses import Command
 

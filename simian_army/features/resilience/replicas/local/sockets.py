@@ -10,7 +10,7 @@ from typing import NamedTuple
 
 import psutil
 
-from simian_army.core.values import Value
+from simian_army.core.util.values import Value
 from simian_army.features.resilience.planning.discovery import Peer
 
 IPV4 = "127.0.0.1"

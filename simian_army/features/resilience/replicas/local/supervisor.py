@@ -19,7 +19,7 @@ from collections.abc import Mapping, Sequence
 from contextlib import suppress
 from typing import NamedTuple
 
-from simian_army.core.clock import Clock, SystemClock
+from simian_army.core.util.clock import Clock, SystemClock
 from simian_army.features.resilience.replicas.local.tree import MARKER, ProcessTree
 
 _PR_SET_CHILD_SUBREAPER = 36

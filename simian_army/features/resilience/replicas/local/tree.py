@@ -7,7 +7,7 @@ from contextlib import suppress
 
 import psutil
 
-from simian_army.core.clock import Clock, wait_until
+from simian_army.core.util.clock import Clock, wait_until
 
 MARKER = "SIMIAN_PROCESS_TREE"
 """The variable by which a daemon is recognised, where the supervisor cannot adopt orphans."""

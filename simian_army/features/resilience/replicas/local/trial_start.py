@@ -10,7 +10,7 @@ from collections.abc import Callable, Mapping, Sequence
 from contextlib import ExitStack
 from shlex import quote
 
-from simian_army.core.errors import ConfigError
+from simian_army.core.util.errors import ConfigError
 from simian_army.features.resilience.procedures.context import START_LIMIT
 from simian_army.features.resilience.replica import POLL_EVERY, NotTested, Replica
 from simian_army.features.resilience.replicas.local.env_files import Definition

@@ -9,8 +9,8 @@ from contextlib import suppress
 import psutil
 from msgspec import Struct
 
-from simian_army.core.errors import UsageError
-from simian_army.core.values import replace
+from simian_army.core.util.errors import UsageError
+from simian_army.core.util.values import replace
 from simian_army.features.resilience.harness.messages import CONNECT, Request
 from simian_army.features.resilience.harness.prober import Prober
 from simian_army.features.resilience.observations.traffic import finished, usual_error

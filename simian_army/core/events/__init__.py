@@ -1,0 +1,1 @@
+"""The ledger's events and their payloads, and the protocols of the backends that store them."""

@@ -1,0 +1,27 @@
+"""The annotations with which owners act on their own failures, and the retest that a scheduled run performs."""
+
+from __future__ import annotations
+
+from simian_army.core.util.values import Value
+
+RETEST = "simian-army/retest"
+"""The annotation that records a failure's cause, and requests the retest. Its value is ``RUN: CAUSE``."""
+
+ANALYSED = "simian-army/analysed"
+"""The annotation that takes the same value as ``RETEST``, but only records the cause."""
+
+
+class RequestedRetest(Value, omit_defaults=True):
+    """The failure that a scheduled run repeats at its owner's request. The ledger stores this, so rename nothing.
+
+    ``is_own`` is True if the fault's target is the workload itself, so that ``each_group.min`` does not apply.
+    """
+
+    run: str
+    workload: str
+    is_own: bool = False
+
+    @property
+    def key(self) -> tuple[str, str]:
+        """The failed run and the workload."""
+        return self.run, self.workload

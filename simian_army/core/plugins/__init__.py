@@ -1,0 +1,1 @@
+"""The protocols that plug-ins implement, the platforms' ports that they use, and their discovery."""

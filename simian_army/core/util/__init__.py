@@ -1,0 +1,1 @@
+"""General helpers that know nothing of faults: values, text, errors, time, threads, files, logs and HTTP."""
