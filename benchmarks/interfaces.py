@@ -27,7 +27,7 @@ from simian_army.core.events.event import Phase
 from simian_army.core.events.payloads.runs import SummaryData
 from simian_army.ledger.ledger import SqlLedger
 from simian_army.ledger.rows import canonical_json
-from simian_army.results.model import EXIT_CODES
+from simian_army.results.base.result import EXIT_CODES
 from tools.cluster import world
 from tools.cluster.build import CannotBuildError, say
 from tools.cluster.fleet import KEY, Fleet, FleetOptions, fleet

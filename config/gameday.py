@@ -38,7 +38,7 @@ from simian_army.core.util.manual_pages import manual_page
 from simian_army.core.util.remote_user import is_restricted_session
 from simian_army.core.util.text import quoted, span, suggest_or_list
 from simian_army.core.util.values import Value
-from simian_army.results.model import REFUSED
+from simian_army.results.base.result import REFUSED
 
 HOW_TO_WRITE = f"for an example, see {manual_page('guides/game-days.md')}"
 ASK = "ask"

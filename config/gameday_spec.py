@@ -21,7 +21,7 @@ from simian_army.config.schema import Settings
 from simian_army.core.fault_options import LONGEST_HOLD
 from simian_army.core.util.patterns import matches_patterns
 from simian_army.core.util.text import quoted, span, suggest_or_list
-from simian_army.results.model import REFUSED
+from simian_army.results.base.result import REFUSED
 
 MOST_STEPS = 20
 """The most steps in a ``GameDay`` object. Tenants write these, so the limit is lower than for a file."""

@@ -13,7 +13,7 @@ from simian_army.core.util.printed_commands import simian
 from simian_army.core.util.text import join_first
 from simian_army.core.util.times import format_time
 from simian_army.core.util.values import Value, replace
-from simian_army.results.phrases import workload_names
+from simian_army.results.base.phrases import workload_names
 from simian_army.safety.blast_radius import harmed_targets
 
 LISTED = 5

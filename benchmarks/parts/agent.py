@@ -35,7 +35,7 @@ from simian_army.recovery.record_scan import RecordScan
 from simian_army.recovery.recovery import Recovery
 from simian_army.recovery.watchdog.files import FileRecordStore
 from simian_army.recovery.watchdog.record import Record, SignedRecords, record_name, to_text
-from simian_army.results.ramp_up import StageTracker
+from simian_army.results.fleet.ramp_up import StageTracker
 from simian_army.safety.halts.reader import HaltReader
 from simian_army.safety.halts.sources import LedgerSource
 

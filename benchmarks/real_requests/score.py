@@ -22,7 +22,7 @@ from simian_army.counters.request_sources import PRESETS, CountedService, Preset
 from simian_army.counters.samples import Period
 from simian_army.counters.waiting import ScrapePending, WaitLimits
 from simian_army.platforms.probe_server import ProbeServer
-from simian_army.results.user_requests import judge_requests
+from simian_army.results.verdict.real_requests import judge_requests
 from simian_army.testing.fakes import FakeClock
 from tools.figures import Figure, report_figures
 

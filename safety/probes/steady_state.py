@@ -10,7 +10,7 @@ from simian_army.core.util.clock import Clock
 from simian_army.core.util.values import Value, replace
 from simian_army.measuring.request_stream import RATE, RequestSource
 from simian_army.measuring.stalls import STALLS
-from simian_army.results.measurements import Answer, Sample
+from simian_army.results.base.measurements import Answer, Sample
 from simian_army.safety.probes.probe import ConfiguredProbe, Limit, ProbeRequest, ProbeResult
 from simian_army.safety.probes.runner import ProbeRunner
 from simian_army.safety.probes.web_page import WebPageProbe

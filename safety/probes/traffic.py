@@ -22,8 +22,8 @@ from simian_army.measuring.stalls import STALLS
 from simian_army.platforms.kubernetes.platform import Kubernetes
 from simian_army.platforms.kubernetes.service_address import ServiceAddress, find_workload_address, workload_of
 from simian_army.platforms.probe_server import LIMIT
-from simian_army.results.measurements import Answer, Sample
-from simian_army.results.requests import Unit
+from simian_army.results.base.measurements import Answer, Sample
+from simian_army.results.base.sent_requests import Unit
 from simian_army.sidecar.proxy_pod.messages import OWN_PROBE
 
 SUCCESS = range(200, 400)

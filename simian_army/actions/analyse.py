@@ -15,8 +15,8 @@ from simian_army.core.events.payloads.results import AnalysisData, CauseRow
 from simian_army.core.plugins.protocols import FIXED
 from simian_army.core.util.errors import SimianError, UsageError
 from simian_army.core.util.printed_commands import simian
-from simian_army.results.analyses import analysis_event, unblock_closed, without_outcome
-from simian_army.results.failures import WRITTEN_OFF, FailureLog, failures_in, find_workload
+from simian_army.results.fleet.analyses import analysis_event, unblock_closed, without_outcome
+from simian_army.results.runs.failures import WRITTEN_OFF, FailureLog, failures_in, find_workload
 
 
 def record_analysis(

@@ -15,8 +15,8 @@ from simian_army.core.events.payloads.game_days import OrderData, StepStartData
 from simian_army.core.util.errors import Refused, UsageError
 from simian_army.core.util.printed_commands import simian
 from simian_army.ledger.ledger import SqlLedger
-from simian_army.results.game_day_progress import DAY_STARTED, REPEAT
-from simian_army.results.pending_runs import PendingRun, pending_runs
+from simian_army.results.runs.game_day_progress import DAY_STARTED, REPEAT
+from simian_army.results.runs.pending_runs import PendingRun, pending_runs
 
 
 def check_approval(context: Context, run: str, *, is_verified: bool = False) -> PendingRun:

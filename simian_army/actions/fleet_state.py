@@ -18,7 +18,7 @@ from simian_army.core.model.entities import Halt
 from simian_army.core.plugins.discovery import CONFORMITY
 from simian_army.core.util.values import Value, replace
 from simian_army.recovery.watchdog.state import KnownFault, WatchdogState, known_faults
-from simian_army.results.fleet_summary import FleetFacts, FleetSummary, summarise
+from simian_army.results.fleet.fleet_summary import FleetFacts, FleetSummary, summarise
 from simian_army.safety.halts.reader import SourceAnswer
 
 WHEN = frozenset({"monkeys", "safety", "timezone"})

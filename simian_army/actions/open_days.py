@@ -11,7 +11,7 @@ from simian_army.core.events.backends import Ledger
 from simian_army.core.events.event import Phase
 from simian_army.core.util.printed_commands import simian
 from simian_army.core.util.values import Value
-from simian_army.results.game_day_progress import FOR_TIME, GameDayProgress, read_progress
+from simian_army.results.runs.game_day_progress import FOR_TIME, GameDayProgress, read_progress
 
 LONGEST = timedelta(days=7)
 """A game day is considered over once it has had no events for this long."""

@@ -7,7 +7,7 @@ from simian_army.core.events.event import AuditEvent, Phase
 from simian_army.core.util.errors import UsageError
 from simian_army.core.util.printed_commands import simian
 from simian_army.core.util.text import suggest
-from simian_army.results.view_reader import RunViews
+from simian_army.results.runs.view_reader import RunViews
 
 
 def events_of(context: Context, run: str) -> list[AuditEvent]:

@@ -16,7 +16,7 @@ from simian_army.engine.decisions.advice import Change, CommandBuilder, changes
 from simian_army.engine.decisions.guards import denials
 from simian_army.engine.find import find_candidates
 from simian_army.ledger.checked_ledger import CheckedLedger
-from simian_army.results.failures import retest_command
+from simian_army.results.runs.failures import retest_command
 
 
 class RetestAdvice(Value):

@@ -34,7 +34,7 @@ from simian_army.core.util.values import Value, replace
 from simian_army.recovery.ledger_warnings import UNREADABLE
 from simian_army.recovery.mark_scan import describe_unverified
 from simian_army.recovery.without_ledger import RevertedFault
-from simian_army.results.record import read_record, reverted_by
+from simian_army.results.base.run_record import read_record, reverted_by
 
 if TYPE_CHECKING:
     from simian_army.config.load import LoadedConfig

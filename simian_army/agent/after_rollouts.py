@@ -21,7 +21,7 @@ from simian_army.core.model.reasons import Code
 from simian_army.core.util.errors import AlreadyThere, PlatformError
 from simian_army.core.util.log import warn
 from simian_army.engine.context import EngineContext
-from simian_army.results.record import FAULT_PHASES
+from simian_army.results.base.run_record import FAULT_PHASES
 from simian_army.scheduler.fire_times import RolloutSchedule
 
 if TYPE_CHECKING:

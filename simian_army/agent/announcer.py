@@ -43,8 +43,8 @@ from simian_army.engine.decisions.guards import Guards
 from simian_army.engine.model import FiredRun
 from simian_army.forecast.one_run import Forecast
 from simian_army.forecast.simulation import FireList, Simulation
-from simian_army.results.denials import denials_text, nothing_selected_text
-from simian_army.results.record import RunRecord
+from simian_army.results.base.run_record import RunRecord
+from simian_army.results.explain.denials import denials_text, nothing_selected_text
 
 AHEAD = timedelta(seconds=10)
 """Announcements are sent this much earlier than required, to allow time for delivery."""

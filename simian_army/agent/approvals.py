@@ -40,8 +40,8 @@ from simian_army.engine.decisions.guards import denials
 from simian_army.engine.engine import Engine
 from simian_army.engine.find import find_targets
 from simian_army.engine.model import DRY_RUN, Candidates, CheckedFault, Neighbours
-from simian_army.results.authors import author_of
-from simian_army.results.retest_requests import read_requested_retest
+from simian_army.results.base.authors import author_of
+from simian_army.results.fleet.retest_requests import read_requested_retest
 from simian_army.scheduler.monkeys import Monkeys
 
 if TYPE_CHECKING:

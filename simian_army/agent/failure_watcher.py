@@ -20,18 +20,18 @@ from simian_army.core.util.log import warn
 from simian_army.engine.context import EngineContext
 from simian_army.ledger.ledger import SqlLedger
 from simian_army.platforms.kubernetes.kinds import KINDS, PLATFORM
-from simian_army.results.analyses import analysis_event, unblock_closed
-from simian_army.results.failures import WRITTEN_OFF, OpenFailure, read_analyses, read_open_failures
-from simian_army.results.outcomes import workload_results
-from simian_army.results.owner_annotations import BENEATH, OwnerAnnotation, find_annotations
-from simian_army.results.retest_requests import (
+from simian_army.results.explain.outcomes import workload_results
+from simian_army.results.explain.owner_annotations import BENEATH, OwnerAnnotation, find_annotations
+from simian_army.results.explain.retest_status import RetestStatus
+from simian_army.results.fleet.analyses import analysis_event, unblock_closed
+from simian_army.results.fleet.retest_requests import (
     OwnersFailures,
     find_problem,
     find_statuses,
     is_request,
     read_requests,
 )
-from simian_army.results.retest_status import RetestStatus
+from simian_army.results.runs.failures import WRITTEN_OFF, OpenFailure, read_analyses, read_open_failures
 from simian_army.scheduler.monkeys import Monkeys
 
 AUTHOR = "an unnamed editor"

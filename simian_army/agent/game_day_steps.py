@@ -12,7 +12,7 @@ from simian_army.core.model.entities import Json
 from simian_army.core.model.measure_options import MeasureOptions
 from simian_army.core.plugins.by_hand import BY_STEP
 from simian_army.core.util.values import Value, replace
-from simian_army.results.model import INJECTED
+from simian_army.results.base.result import INJECTED
 
 
 class Step(Value):

@@ -26,7 +26,7 @@ from simian_army.core.util.errors import LedgerError, PluginError, Refused, Simi
 from simian_army.core.util.threads import PeriodicTask
 from simian_army.core.util.values import Value
 from simian_army.recovery.recovery import Recovery
-from simian_army.results.record import reverted_by
+from simian_army.results.base.run_record import reverted_by
 
 POLL_INTERVAL = 0.25
 """Seconds between checks for new requests, so that each is handled within a second."""

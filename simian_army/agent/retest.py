@@ -1,6 +1,7 @@
 """Rebuild a failed run's monkey from the ledger, so that it repeats the faults whose failures are still open.
 
-The rules for closing a failure are in ``results/retests.py``. This module chooses targets that can satisfy them.
+The rules for closing a failure are in ``results/verdict/retests.py``. This module chooses targets that can satisfy
+them.
 """
 
 from __future__ import annotations
@@ -34,9 +35,9 @@ from simian_army.engine.check import find_reach
 from simian_army.engine.context import EngineContext
 from simian_army.engine.evidence.earlier_failures import read_fault
 from simian_army.engine.screen import screen_targets
-from simian_army.results.failures import FailureLog, OpenFailure, find_workload, read_game_day_file
-from simian_army.results.measurements import HasLimits
-from simian_army.results.outcomes import workload_results
+from simian_army.results.base.measurements import HasLimits
+from simian_army.results.explain.outcomes import workload_results
+from simian_army.results.runs.failures import FailureLog, OpenFailure, find_workload, read_game_day_file
 from simian_army.scheduler.monkeys import Monkeys
 
 PODS_TO_LOCATE = 10

@@ -27,9 +27,9 @@ from simian_army.engine.prepare import prepare_fault
 from simian_army.engine.select import pace_of
 from simian_army.forecast.one_run import FrozenClock
 from simian_army.forecast.simulation import FireList, Simulation
-from simian_army.results.failures import OpenFailure
-from simian_army.results.retest_requests import RetestRequest
-from simian_army.results.retest_status import RetestStage, RetestStatus
+from simian_army.results.explain.retest_status import RetestStage, RetestStatus
+from simian_army.results.fleet.retest_requests import RetestRequest
+from simian_army.results.runs.failures import OpenFailure
 from simian_army.scheduler import pacing
 from simian_army.scheduler.monkeys import Monkeys
 

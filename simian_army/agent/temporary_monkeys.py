@@ -16,7 +16,7 @@ from simian_army.core.plugins.discovery import pick, runs_tests
 from simian_army.core.plugins.protocols import ConfiguredMonkey
 from simian_army.core.util.errors import UsageError
 from simian_army.core.util.values import replace
-from simian_army.results.model import REFUSED
+from simian_army.results.base.result import REFUSED
 from simian_army.scheduler.monkeys import Monkeys
 
 if TYPE_CHECKING:

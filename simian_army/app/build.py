@@ -37,8 +37,8 @@ from simian_army.recovery.orphans import Orphans
 from simian_army.recovery.record_scan import RecordScan
 from simian_army.recovery.recovery import Recovery
 from simian_army.recovery.watchdog.record import SignedRecords
-from simian_army.results.analyses import unblock_closed
-from simian_army.results.closures import retested_runs
+from simian_army.results.fleet.analyses import unblock_closed
+from simian_army.results.runs.closures import retested_runs
 
 if TYPE_CHECKING:
     from simian_army.core.events.event import AuditEvent, Listener, Run

@@ -25,11 +25,11 @@ from simian_army.core.util.values import replace
 from simian_army.engine.conformity.findings import KUBERNETES
 from simian_army.engine.conformity.pod_monkeys import ReplicaBudget, is_opted_in
 from simian_army.forecast.coverage import CoverageTable, configured_faults
-from simian_army.results.coverage import (
+from simian_army.results.fleet.coverage import (
     MAX_AGE,
     Coverage,
 )
-from simian_army.results.latest_results import read_denials, read_fault_results, read_test_results
+from simian_army.results.fleet.latest_results import read_denials, read_fault_results, read_test_results
 
 if TYPE_CHECKING:
     from simian_army.platforms.kubernetes.platform import Kubernetes

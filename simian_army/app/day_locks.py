@@ -24,7 +24,7 @@ from simian_army.core.util.threads import PeriodicTask
 from simian_army.core.util.values import Value
 
 if TYPE_CHECKING:
-    from simian_army.results.game_day_progress import GameDayProgress
+    from simian_army.results.runs.game_day_progress import GameDayProgress
 
 # The renewal interval and time to live for a PostgreSQL lock, in seconds.
 RENEW_EVERY = 2.0

@@ -22,10 +22,10 @@ from simian_army.engine.conformity.pod_monkeys import pod_of
 from simian_army.platforms.kubernetes.callers import CallerSearch
 from simian_army.platforms.kubernetes.kinds import PLATFORM
 from simian_army.platforms.kubernetes.platform import Kubernetes
-from simian_army.results.coverage import why_outdated
-from simian_army.results.dependency_impact import Dependent, Impact, host_of, is_host, parse_dependency
-from simian_army.results.latest_results import read_test_results
-from simian_army.results.phrases import short_names
+from simian_army.results.base.phrases import short_names
+from simian_army.results.fleet.coverage import why_outdated
+from simian_army.results.fleet.dependency_impact import Dependent, Impact, host_of, is_host, parse_dependency
+from simian_army.results.fleet.latest_results import read_test_results
 from simian_army.results.resilience.dependency_effects import effects_of
 from simian_army.results.resilience.history import PastTest, WorkloadTests
 from simian_army.results.resilience.published import PublishedTest

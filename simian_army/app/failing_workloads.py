@@ -19,13 +19,13 @@ from simian_army.core.util.patterns import Scopes
 from simian_army.core.util.printed_commands import simian
 from simian_army.core.util.threads import in_background
 from simian_army.core.util.values import Value
-from simian_army.results.explanation import Advice, Explanation
-from simian_army.results.failures import WorkloadFailure, read_failures
-from simian_army.results.fleet_summary import FailureRow
-from simian_army.results.latest_results import read_test_results
-from simian_army.results.model import sentence
-from simian_army.results.phrases import short_names, workload_names
+from simian_army.results.base.explanation import Advice, Explanation
+from simian_army.results.base.phrases import short_names, workload_names
+from simian_army.results.base.result import sentence
+from simian_army.results.fleet.fleet_summary import FailureRow
+from simian_army.results.fleet.latest_results import read_test_results
 from simian_army.results.resilience.history import WorkloadTests
+from simian_army.results.runs.failures import WorkloadFailure, read_failures
 
 PATIENCE = 2 * CLUSTER_TIMEOUT
 """Seconds to wait for the workloads. The ledger alone says what failed, so a silent cluster must not hold that up."""

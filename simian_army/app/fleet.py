@@ -43,7 +43,7 @@ if TYPE_CHECKING:
     from simian_army.measuring.request_stream import RequestSource
     from simian_army.platforms.kubernetes.callers import CallerSearch
     from simian_army.platforms.kubernetes.platform import Kubernetes
-    from simian_army.results.measurements import Measure
+    from simian_army.results.base.measurements import Measure
     from simian_army.safety.probes_guard import ProbesGuard
 
 CALLERS_MAX_AGE = 5.0

@@ -10,7 +10,7 @@ from simian_army.core.plugins.protocols import Guard
 from simian_army.engine.decisions.guard_options import GuardOptions
 from simian_army.forecast.selection_checks import DryRunCheck, EmptyModeCheck, PaceCheck
 from simian_army.forecast.simulation import HeldTargetGuard
-from simian_army.results.summary_codes import STEP_TEXTS
+from simian_army.results.fleet.summary_codes import STEP_TEXTS
 
 STEPS: tuple[type[Guard], ...] = (AnnouncementGuard, PaceCheck, EmptyModeCheck, HeldTargetGuard, DryRunCheck)
 """Checks that are built into the engine. They are listed with the guards because their names appear in denials."""

@@ -22,7 +22,7 @@ from simian_army.core.util.values import replace
 from simian_army.judge.comparison import ComparisonSettings
 from simian_army.judge.metrics.prometheus import PrometheusMetrics
 from simian_army.judge.metrics.reader import MetricSource
-from simian_army.results.measurements import JUDGE, Measure
+from simian_army.results.base.measurements import JUDGE, Measure
 from simian_army.safety.probes.runner import ProbeRunner
 from simian_army.safety.probes_guard import ProbesGuard
 

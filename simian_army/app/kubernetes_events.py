@@ -21,10 +21,10 @@ from simian_army.core.util.clock import Clock
 from simian_army.engine.callers import read_references
 from simian_army.monitoring.kubernetes_events.message import NEWS
 from simian_army.monitoring.kubernetes_events.writer import EventWriter
-from simian_army.results.failure_updates import FailureUpdate, may_close_failures, read_updates
-from simian_army.results.revert_failures import RevertFailure
-from simian_army.results.view import RunView, view_ended_run
-from simian_army.results.view_reader import RunViews
+from simian_army.results.explain.revert_failures import RevertFailure
+from simian_army.results.fleet.failure_updates import FailureUpdate, may_close_failures, read_updates
+from simian_army.results.runs.view import RunView, view_ended_run
+from simian_army.results.runs.view_reader import RunViews
 
 if TYPE_CHECKING:
     from simian_army.config.load import LoadedConfig

@@ -10,7 +10,7 @@ from simian_army.core.model.waivers import COOLDOWN
 from simian_army.core.plugins.discovery import CONFORMITY, runs_tests
 from simian_army.core.util.values import replace
 from simian_army.engine.due_after import DueAfter, OptInHistory
-from simian_army.results.ramp_up import Stages, StageTracker
+from simian_army.results.fleet.ramp_up import Stages, StageTracker
 from simian_army.safety.budget import BudgetGuard, Limits
 from simian_army.safety.segment import Segment
 from simian_army.scheduler.working_days import WorkingWeek

@@ -32,7 +32,7 @@ from simian_army.monitoring.ledger_reader import HeadLog, LedgerReader
 from simian_army.monitoring.metrics import Metrics
 from simian_army.monitoring.notifications.channel import Notifications
 from simian_army.monitoring.open_faults import OpenFaultCounts
-from simian_army.results.failure_updates import may_close_failures
+from simian_army.results.fleet.failure_updates import may_close_failures
 
 if TYPE_CHECKING:
     from simian_army.app.build import App

@@ -35,7 +35,7 @@ if TYPE_CHECKING:
     from simian_army.config.schema import Settings
     from simian_army.core.util.clock import Clock
     from simian_army.platforms.kubernetes.platform import Kubernetes
-    from simian_army.results.measurements import Measure
+    from simian_army.results.base.measurements import Measure
 
 type Sections = Callable[[LoadedConfig], Mapping[str, ProbeSection]]
 """A function that extracts the probe sections from a configuration, keyed by path (such as ``safety.probes[0]``)."""

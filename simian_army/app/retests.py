@@ -7,7 +7,7 @@ from collections.abc import Sequence
 from simian_army.agent.failure_watcher import FailureWatcher
 from simian_army.app.fleet import Fleet
 from simian_army.core.model.entities import Target
-from simian_army.results.retest_status import RetestStatus
+from simian_army.results.explain.retest_status import RetestStatus
 
 
 def failure_watcher(fleet: Fleet) -> FailureWatcher:

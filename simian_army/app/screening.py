@@ -31,8 +31,8 @@ from simian_army.engine.decisions.guards import ask_guard
 from simian_army.engine.screen import OPT_IN, affects, early_guards, target_screener
 from simian_army.engine.select import pace_of
 from simian_army.forecast.labelled_faults import labelled_faults
-from simian_army.results import summary_codes as codes
-from simian_army.results.workload_view import MonkeyPlan, ScreenedWorkload, WorkloadConsent
+from simian_army.results.fleet import summary_codes as codes
+from simian_army.results.fleet.workload_view import MonkeyPlan, ScreenedWorkload, WorkloadConsent
 from simian_army.scheduler.pacing import GUARD as PACE
 
 _UNKNOWN_AGE = datetime.min.replace(tzinfo=UTC)

@@ -14,7 +14,7 @@ from simian_army.core.util.clock import Clock, SystemClock
 from simian_army.core.util.errors import UsageError
 from simian_army.recovery.watchdog.files import FileRecordStore
 from simian_army.recovery.watchdog.service import WatchdogService
-from simian_army.results.record import reverted_by_watchdog
+from simian_army.results.base.run_record import reverted_by_watchdog
 
 
 @contextmanager

@@ -25,7 +25,7 @@ from simian_army.judge.kept_answers import KeptAnswers
 from simian_army.judge.losses.history import HistoryStore
 from simian_army.judge.losses.ledger_history import LedgerHistory
 from simian_army.judge.named_comparison import NamedComparison
-from simian_army.results.readiness import Readiness, check_ready
+from simian_army.results.fleet.readiness import Readiness, check_ready
 
 
 def named_comparisons(

@@ -22,13 +22,13 @@ from simian_army.core.events.payloads.faults import CheckedData, PendingData
 from simian_army.core.events.payloads.runs import DecisionRow, SummaryData
 from simian_army.core.model.tested_workloads import is_other_cluster
 from simian_army.core.plugins.discovery import installed
-from simian_army.results import summary_codes as codes
-from simian_army.results.failures import FAILURE_PHASES, WorkloadFailure, read_failures
-from simian_army.results.namespace_summary import HISTORY_DAYS, MAX_FAULTS, Denial
-from simian_army.results.view import RunStage
-from simian_army.results.view_reader import RunViews
-from simian_army.results.workload_faults import WorkloadFault, reached_workloads
-from simian_army.results.workload_view import FleetRecords
+from simian_army.results.fleet import summary_codes as codes
+from simian_army.results.fleet.namespace_summary import HISTORY_DAYS, MAX_FAULTS, Denial
+from simian_army.results.fleet.workload_faults import WorkloadFault, reached_workloads
+from simian_army.results.fleet.workload_view import FleetRecords
+from simian_army.results.runs.failures import FAILURE_PHASES, WorkloadFailure, read_failures
+from simian_army.results.runs.view import RunStage
+from simian_army.results.runs.view_reader import RunViews
 
 _CACHED_FAULTS = 2 * MAX_FAULTS  # a recorded fault can still be withdrawn, and an older one then takes its place
 

@@ -19,7 +19,7 @@ from simian_army.core.util.errors import PlatformError
 from simian_army.core.util.values import replace
 from simian_army.engine.conformity.pod_monkeys import pod_of
 from simian_army.forecast.coverage import ANY_FAULT
-from simian_army.results.workload_view import FleetRecords, ScreenedWorkload, WorkloadView, view_workload
+from simian_army.results.fleet.workload_view import FleetRecords, ScreenedWorkload, WorkloadView, view_workload
 from simian_army.safety.halts.reader import SourceAnswer, with_earlier_halts
 
 

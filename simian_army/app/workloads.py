@@ -23,8 +23,8 @@ from simian_army.platforms.kubernetes.call_graph import Dependents
 from simian_army.platforms.kubernetes.callers import CallerSearch
 from simian_army.platforms.kubernetes.declared_dependencies import declared_dependencies
 from simian_army.platforms.kubernetes.kinds import ARGO_ROLLOUT, KINDS
-from simian_army.results.dependency_impact import host_of
-from simian_army.results.latest_results import read_test_results
+from simian_army.results.fleet.dependency_impact import host_of
+from simian_army.results.fleet.latest_results import read_test_results
 
 if TYPE_CHECKING:
     from simian_army.app.context import Context

@@ -29,8 +29,8 @@ from simian_army.core.util.remote_user import remote_user
 from simian_army.core.util.text import SHOWN, one_line, suggest
 from simian_army.report.remedies import causes_in, done_event
 from simian_army.report.words import remedy_state, remedy_text
-from simian_army.results.failures import failures_in, retest_command
-from simian_army.results.phrases import short_names
+from simian_army.results.base.phrases import short_names
+from simian_army.results.runs.failures import failures_in, retest_command
 from simian_army.terminal import output
 from simian_army.terminal.options import DEFAULT_CONFIG, AsJson, ConfigFile, Reason
 

@@ -12,7 +12,7 @@ from simian_army.actions.approve import approve_run, check_approval
 from simian_army.app.context import open_context, read_config
 from simian_army.core.util.errors import Refused
 from simian_army.core.util.printed_commands import simian
-from simian_army.results.pending_runs import PendingRun
+from simian_army.results.runs.pending_runs import PendingRun
 from simian_army.terminal import output
 from simian_army.terminal.keyboard import has_keyboard
 from simian_army.terminal.options import DEFAULT_CONFIG, ConfigFile, Reason

@@ -36,17 +36,17 @@ from simian_army.core.util.times import format_time, zone_name
 from simian_army.core.util.values import Value, replace
 from simian_army.ledger.ledger import SqlLedger
 from simian_army.ledger.lost_rows import RECORD_KEY
-from simian_army.results.affected_callers import describe_path
-from simian_army.results.denials import STATES
-from simian_army.results.game_day_progress import event_text
-from simian_army.results.measurements import measurement_of, values_in
-from simian_army.results.outcome_explanations import explain_outcome
-from simian_army.results.phrases import short_names
-from simian_army.results.record import describe_author
+from simian_army.results.base.measurements import measurement_of, values_in
+from simian_army.results.base.phrases import short_names
+from simian_army.results.base.run_record import describe_author
+from simian_army.results.explain.denials import STATES
+from simian_army.results.explain.outcome_explanations import explain_outcome
 from simian_army.results.resilience.closing import tested_successors
 from simian_army.results.resilience.result import report_result
-from simian_army.results.view import label_of_outcome
-from simian_army.results.view_reader import RunViews, read_request
+from simian_army.results.runs.affected_callers import describe_path
+from simian_army.results.runs.game_day_progress import event_text
+from simian_army.results.runs.view import label_of_outcome
+from simian_army.results.runs.view_reader import RunViews, read_request
 from simian_army.terminal import output
 from simian_army.terminal.options import DEFAULT_CONFIG, AsJson, ConfigFile, Namespace, in_namespace, moment_of
 

@@ -17,7 +17,7 @@ from simian_army.core.events.payloads.faults import RestartData
 from simian_army.core.model.targets import group_as_target, is_called
 from simian_army.core.util.values import replace
 from simian_army.ledger.ledger import SqlLedger
-from simian_army.results.affected_callers import affected_callers, call_path, indirect_callers
+from simian_army.results.runs.affected_callers import affected_callers, call_path, indirect_callers
 
 
 class TargetHistory(Struct):

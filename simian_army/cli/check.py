@@ -31,7 +31,7 @@ from simian_army.core.model.proxy_faults import RESTART_FAULT
 from simian_army.core.util.errors import ConfigError, SimianError
 from simian_army.core.util.printed_commands import simian
 from simian_army.ledger.sqlite import network_file_system
-from simian_army.results.phrases import describe_halt
+from simian_army.results.base.phrases import describe_halt
 from simian_army.safety.blackout import BlackoutGuard
 from simian_army.terminal import output
 from simian_army.terminal.options import DEFAULT_CONFIG, AsJson, ConfigFile

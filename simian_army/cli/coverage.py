@@ -21,9 +21,9 @@ from simian_army.core.util.errors import Forbidden, LedgerError, NoLedger, Usage
 from simian_army.core.util.text import quoted, suggest_or_list
 from simian_army.report import coverage as text
 from simian_army.report.dependency_impact import summary
-from simian_army.results.coverage import Coverage
-from simian_army.results.dependency_impact import parse_dependency
-from simian_army.results.model import EXIT_CODES
+from simian_army.results.base.result import EXIT_CODES
+from simian_army.results.fleet.coverage import Coverage
+from simian_army.results.fleet.dependency_impact import parse_dependency
 from simian_army.terminal import output
 from simian_army.terminal.fleets import FleetResult, config_files, for_each_fleet, is_several
 from simian_army.terminal.options import DEFAULT_CONFIGS, AsJson, ConfigFiles, Namespace, Owner, as_paths

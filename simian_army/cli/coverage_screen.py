@@ -12,8 +12,8 @@ from simian_army.core.util.text import counted, tally
 from simian_army.core.util.times import TimeForm, format_time
 from simian_army.core.util.values import replace
 from simian_army.report import coverage as text
-from simian_army.results.coverage import Coverage, Weakness, WorkloadCoverage, by_owner
-from simian_army.results.phrases import short_names
+from simian_army.results.base.phrases import short_names
+from simian_army.results.fleet.coverage import Coverage, Weakness, WorkloadCoverage, by_owner
 from simian_army.results.resilience import self_reports
 from simian_army.terminal import output
 

@@ -29,9 +29,9 @@ from simian_army.embedded.demo_cluster import add_workload_with_deleted_image
 from simian_army.embedded.demo_proxies import DemoProxies, request_seconds
 from simian_army.engine.decisions.guards import denials
 from simian_army.engine.model import FiredRun
-from simian_army.results.phrases import short_names
-from simian_army.results.record import RunRecord
-from simian_army.results.view import view_ended_run, view_run
+from simian_army.results.base.phrases import short_names
+from simian_army.results.base.run_record import RunRecord
+from simian_army.results.runs.view import view_ended_run, view_run
 from simian_army.terminal import output
 
 REVERTS = 3

@@ -34,7 +34,7 @@ from simian_army.engine.model import Candidates
 from simian_army.forecast.frequency import WEEK, Frequency, FrequencyEstimate
 from simian_army.forecast.one_run import Forecast
 from simian_army.forecast.simulation import FIRES, FireList, Simulation
-from simian_army.results.phrases import workload_names
+from simian_army.results.base.phrases import workload_names
 from simian_army.terminal import output
 from simian_army.terminal.options import DEFAULT_CONFIG, AsJson, ConfigFile
 

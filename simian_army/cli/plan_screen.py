@@ -20,8 +20,8 @@ from simian_army.core.util.times import TimeForm, format_time
 from simian_army.forecast.frequency import WEEK
 from simian_army.forecast.reach import Reach
 from simian_army.forecast.turns import Turn
-from simian_army.results.phrases import name_list, short_names
-from simian_army.results.retest_status import RetestStatus
+from simian_army.results.base.phrases import name_list, short_names
+from simian_army.results.explain.retest_status import RetestStatus
 from simian_army.terminal import output
 from simian_army.terminal.stops import halt_text
 

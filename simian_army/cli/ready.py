@@ -21,7 +21,7 @@ from simian_army.core.util.clock import Clock, SystemClock, wait_until
 from simian_army.core.util.durations import parse_duration
 from simian_army.core.util.errors import LedgerError, NoLedger, UsageError
 from simian_army.core.util.text import join_first, quoted
-from simian_army.results.readiness import NOT_CHECKED, Readiness, check_ready, unknown
+from simian_army.results.fleet.readiness import NOT_CHECKED, Readiness, check_ready, unknown
 from simian_army.terminal import output
 from simian_army.terminal.options import (
     DEFAULT_CONFIG,

@@ -22,7 +22,7 @@ from simian_army.features.resilience.report.formats import write
 from simian_army.report.formats import Format, format_of
 from simian_army.report.model import PeriodReport, Report
 from simian_army.report.periods import read_period, with_pauses, without_coverage
-from simian_army.results.failures import failures_in, read_analyses
+from simian_army.results.runs.failures import failures_in, read_analyses
 from simian_army.terminal import output
 from simian_army.terminal.options import DEFAULT_CONFIG, ConfigFile, moment_of
 from simian_army.terminal.personal import KubeContext, config_paths

@@ -10,7 +10,7 @@ from simian_army.actions.halt import resume_fleet
 from simian_army.app.context import read_config_for_reading
 from simian_army.app.halt_sources import open_halts
 from simian_army.core.util.errors import UsageError
-from simian_army.results.phrases import describe_halt
+from simian_army.results.base.phrases import describe_halt
 from simian_army.terminal import output
 from simian_army.terminal.fleets import FleetResult, for_all, for_each_fleet, is_several
 from simian_army.terminal.options import DEFAULT_CONFIGS, AsJson, ConfigFiles, Reason, as_paths

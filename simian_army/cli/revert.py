@@ -32,8 +32,8 @@ from simian_army.core.util.printed_commands import simian
 from simian_army.core.util.threads import in_background
 from simian_army.core.util.values import Value, replace
 from simian_army.recovery.without_ledger import RevertedFault
-from simian_army.results.phrases import name_list
-from simian_army.results.record import reverted_by
+from simian_army.results.base.phrases import name_list
+from simian_army.results.base.run_record import reverted_by
 from simian_army.terminal import output
 from simian_army.terminal.fleets import FleetResult, config_files, for_all, for_each_fleet, is_several
 from simian_army.terminal.options import DEFAULT_CONFIGS, AsJson, ConfigFiles, Reason, as_paths, note_mistakes

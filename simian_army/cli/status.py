@@ -33,12 +33,12 @@ from simian_army.core.util.printed_commands import simian
 from simian_army.core.util.text import one_line
 from simian_army.core.util.values import Value
 from simian_army.recovery.watchdog.state import BY_RECORD, KnownFault, WatchdogState, known_faults
-from simian_army.results.fleet_summary import FleetSummary, Hold
-from simian_army.results.model import sentence
-from simian_army.results.pending_runs import PendingRun, pending_runs
-from simian_army.results.phrases import describe_halt, short_names
-from simian_army.results.ramp_up import Exposure
-from simian_army.results.revert_failures import RevertFailure
+from simian_army.results.base.phrases import describe_halt, short_names
+from simian_army.results.base.result import sentence
+from simian_army.results.explain.revert_failures import RevertFailure
+from simian_army.results.fleet.fleet_summary import FleetSummary, Hold
+from simian_army.results.fleet.ramp_up import Exposure
+from simian_army.results.runs.pending_runs import PendingRun, pending_runs
 from simian_army.safety.halts.file import FileSource
 from simian_army.safety.halts.reader import SourceAnswer, unreadable, with_earlier_halts
 from simian_army.safety.halts.sources import LedgerSource

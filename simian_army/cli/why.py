@@ -51,9 +51,9 @@ from simian_army.engine.decisions.guards import denials
 from simian_army.engine.screen import OPT_IN
 from simian_army.forecast.reach import main_denial
 from simian_army.forecast.why import WhyReport, advice, why_report
-from simian_army.results.latest_results import read_fault_results
-from simian_army.results.phrases import short_names, workload_names
-from simian_army.results.workload_view import WorkloadView
+from simian_army.results.base.phrases import short_names, workload_names
+from simian_army.results.fleet.latest_results import read_fault_results
+from simian_army.results.fleet.workload_view import WorkloadView
 from simian_army.safety.recovery import RecoveryGuard
 from simian_army.terminal import output
 from simian_army.terminal.events import print_finding

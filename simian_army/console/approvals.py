@@ -8,7 +8,7 @@ from simian_army.actions.approve import approve_run
 from simian_army.console.model import Action, Answer, Console, Visit
 from simian_army.core.events.approvals import read_approvers
 from simian_army.core.util.errors import Refused, UsageError
-from simian_army.results.pending_runs import PendingRun
+from simian_army.results.runs.pending_runs import PendingRun
 
 _ONE_AT_A_TIME = threading.Lock()
 

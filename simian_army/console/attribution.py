@@ -28,13 +28,13 @@ from simian_army.core.util.text import join_first, span
 from simian_army.core.util.values import Value
 from simian_army.ledger.ledger import SqlLedger
 from simian_army.recovery.watchdog.state import WatchdogState
-from simian_army.results.affected_callers import affected_callers, call_path, describe_path, indirect_callers
-from simian_army.results.measurements import measurements_in
-from simian_army.results.phrases import monkey_text, short_names
-from simian_army.results.pods import named_pods
-from simian_army.results.real_work import stalled_workers
-from simian_army.results.record import FaultRecord
-from simian_army.results.view_reader import RunViews
+from simian_army.results.base.measurements import measurements_in
+from simian_army.results.base.phrases import monkey_text, short_names
+from simian_army.results.base.run_record import FaultRecord
+from simian_army.results.explain.pod_notes import named_pods
+from simian_army.results.runs.affected_callers import affected_callers, call_path, describe_path, indirect_callers
+from simian_army.results.runs.view_reader import RunViews
+from simian_army.results.verdict.real_work import stalled_workers
 
 MARGIN = timedelta(minutes=5)
 """How long before or after an incident a fault can be active and still count as a possible cause.

@@ -17,7 +17,7 @@ from simian_army.report import coverage as text
 from simian_army.report.fleet_map import map_of
 from simian_army.report.matrix import matrix_of
 from simian_army.report.web_page import render_map, render_matrix
-from simian_army.results.coverage import OVERALL_STATES, Coverage, WorkloadCoverage
+from simian_army.results.fleet.coverage import OVERALL_STATES, Coverage, WorkloadCoverage
 
 MAX_AGE = 60.0
 """How long the list of workloads is cached, in seconds. New results in the ledger still appear immediately."""

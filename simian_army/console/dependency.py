@@ -11,7 +11,7 @@ from simian_army.console.model import Console, View
 from simian_army.core.util.errors import UsageError
 from simian_army.core.util.text import MAX_NAME, join_first, one_line
 from simian_army.report import dependency_impact as text
-from simian_army.results.dependency_impact import Impact
+from simian_army.results.fleet.dependency_impact import Impact
 from simian_army.results.resilience.self_reports import CAVEAT
 
 MAX_ROWS = 200

@@ -20,10 +20,10 @@ from simian_army.core.util.errors import UsageError
 from simian_army.core.util.text import quoted, typed
 from simian_army.core.util.values import Value, replace
 from simian_army.ledger.ledger import SqlLedger
-from simian_army.results.game_day_progress import read_progress
-from simian_army.results.model import EXIT_CODES
-from simian_army.results.phrases import monkey_text
-from simian_army.results.view_reader import RunViews
+from simian_army.results.base.phrases import monkey_text
+from simian_army.results.base.result import EXIT_CODES
+from simian_army.results.runs.game_day_progress import read_progress
+from simian_army.results.runs.view_reader import RunViews
 
 PAGE_SIZE = 25
 

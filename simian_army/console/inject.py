@@ -28,9 +28,9 @@ from simian_army.core.util.printed_commands import simian
 from simian_army.core.util.text import counted, join_first, quoted, span
 from simian_army.core.util.values import Value
 from simian_army.engine.decisions.guards import denials
-from simian_army.results.model import sentence
-from simian_army.results.pending_runs import describe_fault_params
-from simian_army.results.phrases import describe_measuring_gap
+from simian_army.results.base.phrases import describe_measuring_gap
+from simian_army.results.base.result import sentence
+from simian_army.results.runs.pending_runs import describe_fault_params
 
 HELPERS = {"show": show}
 """The names that ``templates/inject.html`` uses to describe a fault's fields."""

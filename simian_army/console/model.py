@@ -20,9 +20,9 @@ from simian_army.core.util.printed_commands import simian
 from simian_army.core.util.text import one_line
 from simian_army.core.util.values import Value, replace
 from simian_army.report.model import STATUS_OF_KIND, Status
-from simian_army.results.explanation import Explanation
-from simian_army.results.model import Result
-from simian_army.results.view_reader import RunViews
+from simian_army.results.base.explanation import Explanation
+from simian_army.results.base.result import Result
+from simian_army.results.runs.view_reader import RunViews
 
 MAY_NOT_START = (
     "this console only lets you view and stop faults; to start faults from here, set `console: {start: true}`"

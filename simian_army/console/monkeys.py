@@ -29,9 +29,9 @@ from simian_army.core.util.printed_commands import simian
 from simian_army.core.util.text import quoted
 from simian_army.core.util.threads import in_background
 from simian_army.core.util.values import Value
-from simian_army.results.denials import waivers_to_allow
-from simian_army.results.record import RunRecord
-from simian_army.results.view import RunStage, RunView
+from simian_army.results.base.run_record import RunRecord
+from simian_army.results.explain.denials import waivers_to_allow
+from simian_army.results.runs.view import RunStage, RunView
 
 LISTED_PROBLEMS = 5
 """How many findings are listed. A large cluster has thousands, which would hide the other monkeys."""

@@ -37,13 +37,13 @@ from simian_army.recovery.watchdog.state import BY_RECORD, KnownFault
 from simian_army.report.model import PeriodReport
 from simian_army.report.periods import read_period
 from simian_army.report.words import key_figures
-from simian_army.results.explanation import Advice
-from simian_army.results.failures import FAILURE_PHASES
-from simian_army.results.fleet_summary import Condition, FleetSummary, Hold
-from simian_army.results.game_day_progress import FOR_PERSON
-from simian_army.results.model import sentence
-from simian_army.results.pending_runs import describe_fault_params, how_to_reject, pending_runs
-from simian_army.results.view import view_ended_run
+from simian_army.results.base.explanation import Advice
+from simian_army.results.base.result import sentence
+from simian_army.results.fleet.fleet_summary import Condition, FleetSummary, Hold
+from simian_army.results.runs.failures import FAILURE_PHASES
+from simian_army.results.runs.game_day_progress import FOR_PERSON
+from simian_army.results.runs.pending_runs import describe_fault_params, how_to_reject, pending_runs
+from simian_army.results.runs.view import view_ended_run
 
 LATELY = timedelta(hours=1)
 """How long a fault remains listed after it has ended."""

@@ -10,11 +10,11 @@ from simian_army.console.model import Answer, Console
 from simian_army.core.events.event import AuditEvent
 from simian_army.core.util.text import join_first
 from simian_army.core.util.values import Value, replace
-from simian_army.results.model import result
-from simian_army.results.record import RunRecord
-from simian_army.results.view import RunStage, RunView
-from simian_army.results.view_reader import RunViews
-from simian_army.results.workload_faults import reached_workloads
+from simian_army.results.base.result import result
+from simian_army.results.base.run_record import RunRecord
+from simian_army.results.fleet.workload_faults import reached_workloads
+from simian_army.results.runs.view import RunStage, RunView
+from simian_army.results.runs.view_reader import RunViews
 
 NAMED_FAULTS = 3
 """How many of a run's faults are named. The run's report lists them all."""

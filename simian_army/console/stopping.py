@@ -29,8 +29,8 @@ from simian_army.core.util.text import counted, quoted
 from simian_army.core.util.threads import in_background
 from simian_army.core.util.values import Value, replace
 from simian_army.recovery.without_ledger import RevertedFault
-from simian_army.results.model import sentence
-from simian_army.results.record import detail_of, reverted_by
+from simian_army.results.base.result import sentence
+from simian_army.results.base.run_record import detail_of, reverted_by
 
 MOST_LINES = 10
 

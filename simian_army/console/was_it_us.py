@@ -50,7 +50,7 @@ from simian_army.core.util.values import Value
 from simian_army.engine.decisions.guards import denials
 from simian_army.forecast import why
 from simian_army.recovery.watchdog.state import BY_RECORD, known_faults
-from simian_army.results.model import sentence
+from simian_army.results.base.result import sentence
 
 MOST = 10
 """The maximum number of faults shown in each list on the "Was it us?" page."""

@@ -47,12 +47,12 @@ from simian_army.report.findings.recorded import is_settled, problems_in
 from simian_army.report.model import STATUS_OF_KIND
 from simian_army.report.runs import read_section
 from simian_army.report.web_page import Figure, time_line_of
-from simian_army.results.coverage import TESTED, TESTS, Cell, WorkloadCoverage
+from simian_army.results.explain.retest_status import ignored_notes
+from simian_army.results.fleet.coverage import TESTED, TESTS, Cell, WorkloadCoverage
+from simian_army.results.fleet.workload_faults import WorkloadFault, reached_workloads
+from simian_army.results.fleet.workload_view import WorkloadView, describe_fault, describe_target
 from simian_army.results.resilience import self_reports
-from simian_army.results.retest_status import ignored_notes
-from simian_army.results.view import view_ended_run
-from simian_army.results.workload_faults import WorkloadFault, reached_workloads
-from simian_army.results.workload_view import WorkloadView, describe_fault, describe_target
+from simian_army.results.runs.view import view_ended_run
 
 LONGEST_ANSWER = 300
 """The maximum length of each field in the form where a user records why a run failed.

@@ -17,9 +17,9 @@ from simian_army.console.model import Console
 from simian_army.core.events.event import Phase
 from simian_army.core.util.values import Value, replace
 from simian_army.engine.find import begin_search
-from simian_army.results.failures import FAILURE_PHASES
-from simian_army.results.retest_status import RetestStatus
-from simian_army.results.workload_view import FleetRecords, ScreenedWorkload, WorkloadView, view_workload
+from simian_army.results.explain.retest_status import RetestStatus
+from simian_army.results.fleet.workload_view import FleetRecords, ScreenedWorkload, WorkloadView, view_workload
+from simian_army.results.runs.failures import FAILURE_PHASES
 
 PATIENCE = 1.0
 """Seconds to wait for each source. The page has a button that stops faults, so it must be quick."""

@@ -22,7 +22,7 @@ from simian_army.counters.samples import Period
 from simian_army.counters.scrapes import RequestSamples
 from simian_army.counters.waiting import ScrapePending, WaitLimits
 from simian_army.platforms.prometheus_series import Series
-from simian_army.results.user_requests import FEWEST_ERRORS, judge_requests
+from simian_army.results.verdict.real_requests import FEWEST_ERRORS, judge_requests
 
 LONGEST_DELAY = SETTLING + 120
 """The seconds for which a minute without any data point is awaited. It may also have had no requests."""

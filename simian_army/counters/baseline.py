@@ -11,7 +11,7 @@ from statistics import median_low, quantiles
 from simian_army.core.util.values import Value, replace
 from simian_army.counters.samples import Period
 from simian_army.counters.scrapes import Count, Scrapes
-from simian_army.results.user_requests import CHANCE, chance_of_at_least
+from simian_army.results.verdict.real_requests import CHANCE, chance_of_at_least
 
 FEWEST_STEPS = 4
 """The fewest earlier scrapes that show the usual range of errors."""

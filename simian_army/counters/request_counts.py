@@ -17,7 +17,7 @@ from simian_army.counters.clumps import find_clumps, has_recurred
 from simian_army.counters.samples import OVERDUE, Period, find_clusters, scrape_interval
 from simian_army.counters.scrapes import MISSING_SHARE, Count, RequestSamples, Scrapes
 from simian_army.counters.waiting import DEFAULT_LIMITS, RETRY_AFTER, ScrapePending, WaitLimits
-from simian_army.results.user_requests import CHANCE, FEWEST_ERRORS, chance_of_at_least, judge_requests
+from simian_army.results.verdict.real_requests import CHANCE, FEWEST_ERRORS, chance_of_at_least, judge_requests
 
 HEALTHY_SCRAPES = 2
 """The number of healthy scrapes to wait for after the recovery.

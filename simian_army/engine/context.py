@@ -24,7 +24,7 @@ from simian_army.engine.decisions.guards import Guards
 from simian_army.engine.due_after import DueAfter
 from simian_army.engine.model import FiredRun
 from simian_army.measuring.run_measurements import MeasureContext
-from simian_army.results.ramp_up import StageTracker
+from simian_army.results.fleet.ramp_up import StageTracker
 from simian_army.scheduler.pacing import Pacing
 
 

@@ -33,7 +33,7 @@ from simian_army.engine.open_fault import OpenFault
 from simian_army.engine.outbox import LedgerRetries, Outbox
 from simian_army.engine.revert import FaultUpdate, batches, is_first_revert, restore_first, revert_batch, update_of
 from simian_army.engine.tracker import EvidenceSources, FaultTracker
-from simian_army.results.record import TIME_IS_OVER
+from simian_army.results.base.run_record import TIME_IS_OVER
 
 # Seconds between checks of faults and halts: ``TICK`` while any fault is active, and ``IDLE_TICK`` otherwise.
 # ``TICK`` is short because it adds to the time that a halt takes to revert a fault.

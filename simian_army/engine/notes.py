@@ -13,7 +13,7 @@ from simian_army.core.util.text import span
 from simian_army.core.util.values import replace
 from simian_army.engine.context import CheckContext
 from simian_army.engine.model import CheckedFault
-from simian_army.results.phrases import short_names
+from simian_army.results.base.phrases import short_names
 
 MOST_WORKLOADS = 20
 """How many workloads' annotations are read for one fault. Each takes a request, and a zone has hundreds."""

@@ -10,7 +10,7 @@ from simian_army.core.events.event import AuditEvent, HeldFault
 from simian_army.core.model.entities import BROKEN, COMPLETED, Evidence, Json
 from simian_army.core.model.reasons import NO_REASON, Code, Reason
 from simian_army.engine.extension import Hooks
-from simian_army.results.record import AS_PLANNED, RAN_ITS_COURSE, UNDONE, broken_steady_state
+from simian_army.results.base.run_record import AS_PLANNED, RAN_ITS_COURSE, UNDONE, broken_steady_state
 
 MAX_UNCHECKED = 30.0
 """An active fault is reverted if its target's opt-in, which may be withdrawn, goes unchecked for this many seconds."""

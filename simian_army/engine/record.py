@@ -35,7 +35,7 @@ from simian_army.engine.model import Candidates, CheckedFault, FiredRun, denial
 from simian_army.engine.select import Selection
 from simian_army.measuring.run_measurements import seconds_to_recover
 from simian_army.measuring.timeline import effect_source
-from simian_army.results.view_reader import RunViews
+from simian_army.results.runs.view_reader import RunViews
 
 
 def record_intent(

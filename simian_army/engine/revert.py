@@ -18,8 +18,8 @@ from simian_army.core.util.values import replace
 from simian_army.engine.context import EngineContext
 from simian_army.engine.open_fault import OpenFault, TwoStepRevert
 from simian_army.measuring.exposure import no_traffic
-from simian_army.results.record import HARM, doubt
-from simian_army.results.revert_failures import RevertFailure
+from simian_army.results.base.run_record import HARM, doubt
+from simian_army.results.explain.revert_failures import RevertFailure
 
 BACKOFF = (0.5, 30.0)
 """The initial and the maximum delay after a failed revert, in seconds."""

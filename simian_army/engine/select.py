@@ -27,7 +27,7 @@ from simian_army.engine.context import CheckContext, SelectContext
 from simian_army.engine.due_after import Due
 from simian_army.engine.model import Candidates, CheckedFault
 from simian_army.engine.screen import screen_targets
-from simian_army.results.ramp_up import Exposure
+from simian_army.results.fleet.ramp_up import Exposure
 from simian_army.scheduler.pacing import GUARD, Pacing
 
 MAX_DENIED = 100

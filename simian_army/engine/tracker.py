@@ -63,7 +63,7 @@ from simian_army.engine.outbox import Outbox
 from simian_army.engine.revert import FaultUpdate
 from simian_army.measuring.request_stream import RequestStream
 from simian_army.measuring.run_measurements import FindCallerTraffic, MeasuredRun, RunMeasurements, seconds_to_recover
-from simian_army.results.outcomes import overrule
+from simian_army.results.explain.outcomes import overrule
 
 if TYPE_CHECKING:  # only a fleet with counters imports it
     from simian_army.engine.evidence.real_work import RealWorkWatch

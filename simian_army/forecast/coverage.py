@@ -21,7 +21,7 @@ from simian_army.engine.context import CheckContext
 from simian_army.engine.decisions.guards import ask_guard
 from simian_army.engine.screen import OPT_IN
 from simian_army.forecast.labelled_faults import labelled_faults
-from simian_army.results.coverage import (
+from simian_army.results.fleet.coverage import (
     TESTS,
     Cell,
     Coverage,
@@ -30,7 +30,7 @@ from simian_army.results.coverage import (
     cells_of_tests,
     unresolved_weaknesses,
 )
-from simian_army.results.latest_results import Denial, PastResult
+from simian_army.results.fleet.latest_results import Denial, PastResult
 from simian_army.results.resilience.history import WorkloadTests
 from simian_army.results.resilience.self_reports import SelfReport
 from simian_army.safety.protected import protection

@@ -23,7 +23,7 @@ from simian_army.engine.prepare import prepare_fault
 from simian_army.engine.screen import screen_targets
 from simian_army.engine.select import SelectedFaults, new_run, select_targets
 from simian_army.forecast.lasting_denials import LastingDenials
-from simian_army.results.ramp_up import Exposure
+from simian_army.results.fleet.ramp_up import Exposure
 
 
 @dataclass(frozen=True, slots=True)

@@ -31,7 +31,7 @@ from simian_army.forecast.lasting_denials import LastingDenials
 from simian_army.forecast.ledger import SimulatedLedger
 from simian_army.forecast.one_run import Forecast, FrozenClock, ScreenedCandidates, Screening, forecast_screened
 from simian_army.forecast.platform import CachedPlatform, PreparedFault
-from simian_army.results.ramp_up import StageTracker
+from simian_army.results.fleet.ramp_up import StageTracker
 
 FIRES = 20_000
 """The maximum number of runs in one forecast, which bounds its time and memory for a very frequent schedule."""

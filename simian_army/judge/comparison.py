@@ -25,7 +25,7 @@ from simian_army.judge.metrics.series import Pair
 from simian_army.judge.model import PROVES_HARM, Judgement, Metric, Rules, Verdict
 from simian_army.judge.recovery import Recovery
 from simian_army.measuring import sampling
-from simian_army.results.measurements import JUDGE, Answer, ProbeConclusion, Sample, Stage, SteadyStateResult
+from simian_army.results.base.measurements import JUDGE, Answer, ProbeConclusion, Sample, Stage, SteadyStateResult
 
 BEFORE = 60
 """The number of pre-fault samples used to check that the affected and control groups normally behave alike.

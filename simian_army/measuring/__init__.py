@@ -1,4 +1,4 @@
 """Run probes and send test requests during a fault.
 
-``route_rules.py`` judges each route, and ``results/verdict.py`` combines that with the other evidence.
+``route_rules.py`` judges each route, and ``results/verdict/rules.py`` combines that with the other evidence.
 """

@@ -15,8 +15,8 @@ from simian_army.measuring.request_stream import RequestStream
 from simian_army.measuring.slow_requests import summarise_times
 from simian_army.measuring.timeline import FaultTimeline
 from simian_army.measuring.usual_errors import chance_of_split
-from simian_army.results.measurements import Stage
-from simian_army.results.requests import RequestTotals, SentRequest, percentiles
+from simian_army.results.base.measurements import Stage
+from simian_army.results.base.sent_requests import RequestTotals, SentRequest, percentiles
 
 ENOUGH = 0.75
 """The fraction of the share that ``toxicity`` implies which must be affected.

@@ -9,7 +9,7 @@ from itertools import takewhile
 from math import inf
 
 from simian_army.core.util.values import Value
-from simian_army.results.requests import SentRequest
+from simian_army.results.base.sent_requests import SentRequest
 
 FAILURES = 3
 """The fewest failed requests that are more than isolated errors."""

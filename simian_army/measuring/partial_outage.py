@@ -6,7 +6,7 @@ from collections.abc import Sequence
 from math import inf, sqrt
 
 from simian_army.measuring.timeline import FaultTimeline
-from simian_army.results.requests import SentRequest
+from simian_army.results.base.sent_requests import SentRequest
 
 HANG = 10.0
 """A request that gets no response for this many seconds shows that its caller has no useful timeout."""

@@ -8,8 +8,8 @@ from msgspec import Struct, field
 
 from simian_army.core.util.values import replace
 from simian_army.measuring.route_rules import RouteCode, RouteVerdict
-from simian_army.results.measurements import Answer, Measurement, ProbeConclusion, Sample, Stage
-from simian_army.results.requests import RequestSecond
+from simian_army.results.base.measurements import Answer, Measurement, ProbeConclusion, Sample, Stage
+from simian_army.results.base.sent_requests import RequestSecond
 
 
 class ProbeRecord(Struct):

@@ -21,8 +21,8 @@ from simian_army.core.util.clock import Clock
 from simian_army.core.util.threads import start_thread
 from simian_army.core.util.values import Value, replace
 from simian_army.measuring.owner_limits import DEFAULT_TIMEOUT, NO_LIMITS, OwnerLimits
-from simian_army.results.measurements import Answer, Measure
-from simian_army.results.requests import Pace, Percentiles, RequestTotals, SentRequest, Unit, percentiles
+from simian_army.results.base.measurements import Answer, Measure
+from simian_army.results.base.sent_requests import Pace, Percentiles, RequestTotals, SentRequest, Unit, percentiles
 
 RATE = 10
 """The default number of requests per second that an HTTP probe sends just after an injection or revert.

@@ -33,8 +33,8 @@ from simian_army.measuring.owner_limits import DEFAULT_TIMEOUT, NO_LIMITS, TOLER
 from simian_army.measuring.partial_outage import HANG
 from simian_army.measuring.timeline import FaultTimeline
 from simian_army.measuring.usual_errors import exceeds_usual_rate
-from simian_army.results.measurements import SteadyStateResult
-from simian_army.results.requests import SentRequest, Unit
+from simian_army.results.base.measurements import SteadyStateResult
+from simian_army.results.base.sent_requests import SentRequest, Unit
 
 NEAR_ALLOWANCE = 30.0
 """The seconds after an allowance's end within which an outage's message mentions ``allowance``.

@@ -38,7 +38,7 @@ from simian_army.measuring import sampling
 from simian_army.measuring.request_stream import RequestSource, RequestStream, SendsRequests
 from simian_army.measuring.sampling import SteadyStateRecord
 from simian_army.measuring.timeline import FaultTimeline, Milestone, effect_source
-from simian_army.results.measurements import (
+from simian_army.results.base.measurements import (
     JUDGE,
     Answer,
     Conclusion,

@@ -24,7 +24,7 @@ from simian_army.measuring.probe_record import ProbeRecord
 from simian_army.measuring.request_stream import RequestSource, RequestStream, SendsRequests
 from simian_army.measuring.route_rules import HEALTHY, Finding, RouteCode, RouteLimits, RouteVerdict, judge_route
 from simian_army.measuring.timeline import FaultTimeline, Milestone
-from simian_army.results.measurements import (
+from simian_army.results.base.measurements import (
     JUDGE,
     Answer,
     Conclusion,
@@ -37,9 +37,9 @@ from simian_army.results.measurements import (
     SteadyStateResult,
     to_data,
 )
-from simian_army.results.record import broken_steady_state
-from simian_army.results.requests import NO_REQUESTS, RequestTotals, SentRequest, by_second, percentiles
-from simian_army.results.verdict import is_still_slow
+from simian_army.results.base.run_record import broken_steady_state
+from simian_army.results.base.sent_requests import NO_REQUESTS, RequestTotals, SentRequest, by_second, percentiles
+from simian_army.results.verdict.rules import is_still_slow
 
 EVERY = 2.0
 """The interval between a probe's samples, in seconds.

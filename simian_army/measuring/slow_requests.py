@@ -16,7 +16,7 @@ from simian_army.core.util.clock import Clock
 from simian_army.core.util.threads import in_background
 from simian_army.measuring.request_stream import Response
 from simian_army.measuring.timeline import FaultTimeline
-from simian_army.results.requests import SentRequest
+from simian_army.results.base.sent_requests import SentRequest
 
 MOST_OPEN = 5
 """The most requests to one route that may outlast their timeout at once. Each ties up a worker of the caller."""

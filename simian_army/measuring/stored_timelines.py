@@ -9,7 +9,7 @@ from simian_army.core.events.event import ENDS, AuditEvent, Phase
 from simian_army.core.events.payloads.faults import EffectData, EndData, IntentData
 from simian_army.core.evidence.pass_criteria import EffectSource, PassCriteria
 from simian_army.measuring.timeline import FaultTimeline, Milestone
-from simian_army.results.outcomes import fault_id
+from simian_army.results.explain.outcomes import fault_id
 
 
 def read_timeline(intent: AuditEvent, events: Iterable[AuditEvent] = ()) -> FaultTimeline:

@@ -10,7 +10,7 @@ from simian_army.core.evidence.pass_criteria import EffectSource, PassCriteria
 from simian_army.core.fault_options import FaultOptions
 from simian_army.core.model.entities import Fault
 from simian_army.core.util.values import Value, replace
-from simian_army.results.requests import SentRequest
+from simian_army.results.base.sent_requests import SentRequest
 
 type Milestone = Literal["intended", "redirecting", "injected", "took effect", "observed", "reverting", "ended"]
 

@@ -10,7 +10,7 @@ from collections.abc import Iterator, Sequence
 from math import exp, lgamma
 
 from simian_army.measuring.outages import FAILURES
-from simian_army.results.requests import SentRequest
+from simian_army.results.base.sent_requests import SentRequest
 
 SHORTEST_BASELINE = 20
 """A probe with a low rate has a shorter baseline. It counts as this long, because its owner expects no errors."""

@@ -6,7 +6,7 @@ from collections import Counter
 from collections.abc import Mapping
 
 from simian_army.core.util.values import Value
-from simian_army.results.coverage import OVERALL_STATES, Coverage
+from simian_army.results.fleet.coverage import OVERALL_STATES, Coverage
 
 REFRESH = 300.0
 """Seconds between coverage refreshes. A refresh lists all workloads, so it runs only if metrics are scraped."""

@@ -20,8 +20,8 @@ from simian_army.core.util import log
 from simian_army.core.util.clock import SystemClock
 from simian_army.core.util.printed_commands import as_called
 from simian_army.core.util.times import TimeForm, format_time
-from simian_army.results.authors import author_of
-from simian_army.results.model import Result, result
+from simian_army.results.base.authors import author_of
+from simian_army.results.base.result import Result, result
 from simian_army.results.resilience.result import report_result
 
 # structlog imports rich if it can, for tracebacks. That costs an agent 4 MB, and our renderers never use it.

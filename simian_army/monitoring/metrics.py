@@ -21,8 +21,8 @@ from simian_army.monitoring.coverage_counts import CoverageCounts
 from simian_army.monitoring.finding_counts import FindingCounts, FindingLabels
 from simian_army.monitoring.health import AgentStatus, Reply
 from simian_army.monitoring.open_faults import SHOWN_AFTER, BlockLabels, FaultLabels, OpenFaultCounts
-from simian_army.results.model import QUALIFIERS
-from simian_army.results.outcomes import OUTCOMES, outcome_kind
+from simian_army.results.base.result import QUALIFIERS
+from simian_army.results.explain.outcomes import OUTCOMES, outcome_kind
 
 NOTICE_RESULTS = ("sent", "retried", "failed", "dropped")
 

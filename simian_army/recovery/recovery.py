@@ -29,7 +29,7 @@ from simian_army.recovery.mark_scan import MarkScan, ScanStart, scopes_by_platfo
 from simian_army.recovery.record_scan import RecordScan
 from simian_army.recovery.watchdog.heartbeat import CLOCK_TOLERANCE
 from simian_army.recovery.watchdog.record import CheckedRecord
-from simian_army.results.record import reverted_by_watchdog
+from simian_army.results.base.run_record import reverted_by_watchdog
 
 FIRST_LOOK_BACK = timedelta(days=31)
 """How far back the first recovery scan looks in the ledger to learn where faults were injected.

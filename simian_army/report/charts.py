@@ -15,8 +15,8 @@ from simian_army.core.util.times import TimeForm, format_time
 from simian_army.core.util.values import Value
 from simian_army.report.model import InjectedFault, MeasuredProbe
 from simian_army.report.words import element, samples_of
-from simian_army.results.measurements import STAGES, Sample, values_in
-from simian_army.results.phrases import duration_text
+from simian_army.results.base.measurements import STAGES, Sample, values_in
+from simian_army.results.base.phrases import duration_text
 
 WIDTH = 1000
 HEIGHT = 100

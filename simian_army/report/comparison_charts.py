@@ -14,7 +14,7 @@ from simian_army.judge.words import difference_text, release_text, value_text
 from simian_army.report.charts import Axis, Plot, Scale, curve, drawing, limit_line, marked
 from simian_army.report.model import InjectedFault
 from simian_army.report.words import element
-from simian_army.results.measurements import Sample
+from simian_army.results.base.measurements import Sample
 
 NAMED_RELEASES = 7
 """If a chart has more releases than this, only the first and the last are labelled."""

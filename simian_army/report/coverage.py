@@ -8,7 +8,9 @@ from collections.abc import Iterator, Mapping, Sequence
 from simian_army.core.util.text import counted, join_first
 from simian_army.core.util.times import TimeForm, format_time
 from simian_army.report.model import Status
-from simian_army.results.coverage import (
+from simian_army.results.base.phrases import short_names
+from simian_army.results.base.result import qualified
+from simian_army.results.fleet.coverage import (
     MAX_AGE,
     NOT_OPTED_IN,
     PROTECTED,
@@ -20,8 +22,6 @@ from simian_army.results.coverage import (
     by_owner,
     distinct_workloads,
 )
-from simian_army.results.model import qualified
-from simian_army.results.phrases import short_names
 from simian_army.results.resilience import self_reports
 
 NAMED = 10

@@ -9,7 +9,7 @@ from datetime import datetime
 from simian_army.core.model.resilience.dependency_facts import ORIGINAL_COLUMNS
 from simian_army.core.util.text import age, counted
 from simian_army.report.model import Status
-from simian_army.results.dependency_impact import Dependent, Impact
+from simian_army.results.fleet.dependency_impact import Dependent, Impact
 from simian_army.results.resilience.dependency_effects import MAX_OTHERS
 from simian_army.results.resilience.dependency_table import NOT_MEASURED, merge_columns
 

@@ -7,7 +7,7 @@ from collections.abc import Collection
 
 from simian_army.core.util.values import Value
 from simian_army.report.matrix import CELL_SYMBOLS, NOT_EXPECTED, Group, Line, group_by_owner
-from simian_army.results.coverage import NOT_OPTED_IN, PROTECTED, Coverage
+from simian_army.results.fleet.coverage import NOT_OPTED_IN, PROTECTED, Coverage
 
 ACTIVE = "fault active"
 

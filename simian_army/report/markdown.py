@@ -48,9 +48,9 @@ from simian_army.report.words import (
     time_line,
     unsaid_denials,
 )
-from simian_army.results.coverage import Coverage
-from simian_army.results.explanation import Advice
-from simian_army.results.measurements import STAGES, Measurement, Sample, values_in
+from simian_army.results.base.explanation import Advice
+from simian_army.results.base.measurements import STAGES, Measurement, Sample, values_in
+from simian_army.results.fleet.coverage import Coverage
 
 BARS = "▁▂▃▄▅▆▇█"
 CHART_WIDTH = 24

@@ -9,7 +9,7 @@ from simian_army.core.util.grouping import group_by
 from simian_army.core.util.text import counted, one_line
 from simian_army.core.util.values import Value
 from simian_army.report.coverage import NO_OWNER, cell_text, overall_text
-from simian_army.results.coverage import (
+from simian_army.results.fleet.coverage import (
     OVERALL_STATES,
     STATES,
     Cell,

@@ -19,12 +19,12 @@ from simian_army.core.model.tested_workloads import Location, Subject
 from simian_army.core.util.values import Value
 from simian_army.judge.model import Judgement, MetricStatus, Verdict
 from simian_army.report.findings.recorded import TargetProblems
-from simian_army.results.coverage import Coverage
-from simian_army.results.explanation import Advice, Explanation
-from simian_army.results.measurements import Measurement, SteadyStateResult
-from simian_army.results.model import Result, ResultKind
-from simian_army.results.requests import RequestTotals
-from simian_army.results.view import RunStage
+from simian_army.results.base.explanation import Advice, Explanation
+from simian_army.results.base.measurements import Measurement, SteadyStateResult
+from simian_army.results.base.result import Result, ResultKind
+from simian_army.results.base.sent_requests import RequestTotals
+from simian_army.results.fleet.coverage import Coverage
+from simian_army.results.runs.view import RunStage
 
 Status = Literal["failed", "inconclusive", "passed", "skipped"]
 

@@ -12,8 +12,8 @@ from simian_army.core.model.targets import group_as_target
 from simian_army.ledger.ledger import SqlLedger
 from simian_army.report.findings.recorded import is_settled, problems_in
 from simian_army.report.model import STATUS_OF_KIND, BrokenRule, Conformity, PastGameDay
-from simian_army.results.coverage import WorkloadCoverage
-from simian_army.results.game_day_progress import read_progress
+from simian_army.results.fleet.coverage import WorkloadCoverage
+from simian_army.results.runs.game_day_progress import read_progress
 
 
 def read_conformity(ledger: SqlLedger, since: datetime, rows: Mapping[str, WorkloadCoverage]) -> Conformity | None:

@@ -46,21 +46,21 @@ from simian_army.report.model import (
 from simian_army.report.period_activities import read_conformity, read_game_days
 from simian_army.report.remedies import causes_of, read_causes, same_causes, same_failures
 from simian_army.report.runs import location_in, subjects_of
-from simian_army.results.closures import closed_workloads
-from simian_army.results.coverage import Coverage, WorkloadCoverage, proves_resilience
-from simian_army.results.explanation import Advice
-from simian_army.results.failures import WRITTEN_OFF, FailureLog, failures_in, read_analyses, retest_command
-from simian_army.results.faults import fault_result
-from simian_army.results.model import Result, ResultKind, sentence
-from simian_army.results.model import result as result_of_kind
-from simian_army.results.outcome_explanations import explain_for_owner, kind_for_owner, qualifier_for_owner
-from simian_army.results.outcomes import workload_results
-from simian_army.results.phrases import short_names
-from simian_army.results.record import RunRecord
+from simian_army.results.base.explanation import Advice
+from simian_army.results.base.phrases import short_names
+from simian_army.results.base.result import Result, ResultKind, sentence
+from simian_army.results.base.result import result as result_of_kind
+from simian_army.results.base.run_record import RunRecord
+from simian_army.results.explain.fault_results import fault_result
+from simian_army.results.explain.outcome_explanations import explain_for_owner, kind_for_owner, qualifier_for_owner
+from simian_army.results.explain.outcomes import workload_results
+from simian_army.results.fleet.coverage import Coverage, WorkloadCoverage, proves_resilience
 from simian_army.results.resilience.closing import Unsettled, experiments_of, settle
 from simian_army.results.resilience.history import summarize_tests
 from simian_army.results.resilience.result import report_result
-from simian_army.results.view_reader import RunViews
+from simian_army.results.runs.closures import closed_workloads
+from simian_army.results.runs.failures import WRITTEN_OFF, FailureLog, failures_in, read_analyses, retest_command
+from simian_army.results.runs.view_reader import RunViews
 
 NOT_YET = "not yet"
 RETIRED = "written off"

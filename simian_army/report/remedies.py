@@ -20,9 +20,9 @@ from simian_army.core.util.grouping import group_by
 from simian_army.core.util.values import replace
 from simian_army.ledger.ledger import SqlLedger
 from simian_army.report.model import Cause, Occurrence, Recurrence
-from simian_army.results.failures import WRITTEN_OFF, read_analyses
-from simian_army.results.outcomes import outcome_kind
-from simian_army.results.record import ROLLOUT
+from simian_army.results.base.run_record import ROLLOUT
+from simian_army.results.explain.outcomes import outcome_kind
+from simian_army.results.runs.failures import WRITTEN_OFF, read_analyses
 
 DONE = "remedy-done"
 """Identifies the ledger event that marks a remedy as done. Used as the event's ``rule`` and as the prefix of its key.

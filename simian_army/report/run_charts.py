@@ -24,9 +24,9 @@ from simian_army.report.charts import (
     pod_lines,
 )
 from simian_army.report.model import InjectedFault, MeasuredProbe
-from simian_army.results.measurements import Sample
-from simian_army.results.phrases import duration_text
-from simian_army.results.requests import RequestSecond
+from simian_army.results.base.measurements import Sample
+from simian_army.results.base.phrases import duration_text
+from simian_army.results.base.sent_requests import RequestSecond
 
 _STATE_AFTER = {PodChange.EVICTED: "stopping", PodChange.REPLACEMENT_READY: "ready"}
 """The CSS class of the bar that follows a change. The state after any other change is not drawn."""

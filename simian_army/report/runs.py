@@ -41,11 +41,9 @@ from simian_army.report.model import (
     worst,
 )
 from simian_army.report.remedies import causes_in, is_follow_up
-from simian_army.results.authors import name_approver
-from simian_army.results.denials import denials, findings_text, gaps_text, not_eligible, refusals
-from simian_army.results.explanation import Advice
-from simian_army.results.faults import fault_result
-from simian_army.results.measurements import (
+from simian_army.results.base.authors import name_approver
+from simian_army.results.base.explanation import Advice
+from simian_army.results.base.measurements import (
     JUDGE,
     WORST,
     Measurement,
@@ -55,13 +53,15 @@ from simian_army.results.measurements import (
     conclusion_of,
     measurements_in,
 )
-from simian_army.results.model import Result
-from simian_army.results.phrases import monkey_text
-from simian_army.results.record import RunRecord
-from simian_army.results.requests import RequestTotals
+from simian_army.results.base.phrases import monkey_text
+from simian_army.results.base.result import Result
+from simian_army.results.base.run_record import RunRecord
+from simian_army.results.base.sent_requests import RequestTotals
+from simian_army.results.explain.denials import denials, findings_text, gaps_text, not_eligible, refusals
+from simian_army.results.explain.fault_results import fault_result
 from simian_army.results.resilience.result import patch_command
-from simian_army.results.view import RunStage, RunView
-from simian_army.results.view_reader import RunViews
+from simian_army.results.runs.view import RunStage, RunView
+from simian_army.results.runs.view_reader import RunViews
 
 
 def read_run(ledger: Ledger, events: Sequence[AuditEvent], fleet: str) -> Report:

@@ -13,7 +13,7 @@ from simian_army.core.util.values import Value, replace
 from simian_army.report.charts import HEIGHT, Axis, axis_around, box, drawing, fault_bars, lasted
 from simian_army.report.model import MeasuredProbe, Report, Section
 from simian_army.report.words import samples_of
-from simian_army.results.measurements import WORST
+from simian_army.results.base.measurements import WORST
 
 SHORTEST_PAUSE = 1.0
 """The shortest gap between two steps that is drawn as a pause, in seconds."""

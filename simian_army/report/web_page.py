@@ -30,7 +30,7 @@ from simian_army.report.model import (
 from simian_army.report.run_charts import events_by_pod, failure_chart, pod_chart, pod_text, seconds_of, time_chart
 from simian_army.report.step_charts import day_axis, day_probes, step_chart, steps_of
 from simian_army.report.templating import render
-from simian_army.results.coverage import Coverage
+from simian_army.results.fleet.coverage import Coverage
 
 LEGEND = {
     "step": "step",

@@ -34,11 +34,11 @@ from simian_army.report.model import (
     Status,
     Workload,
 )
-from simian_army.results.measurements import Sample
-from simian_army.results.model import is_incomplete_pass
-from simian_army.results.phrases import duration_text, name_list, short_names, workload_names
-from simian_army.results.record import RAN_ITS_COURSE
-from simian_army.results.view import RunStage
+from simian_army.results.base.measurements import Sample
+from simian_army.results.base.phrases import duration_text, name_list, short_names, workload_names
+from simian_army.results.base.result import is_incomplete_pass
+from simian_army.results.base.run_record import RAN_ITS_COURSE
+from simian_army.results.runs.view import RunStage
 from simian_army.safety.identity import PLACES
 
 HASH_HINT = "Store this hash outside the ledger, so that you can later prove that these rows were not modified."

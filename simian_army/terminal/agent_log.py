@@ -18,13 +18,13 @@ from simian_army.core.util.printed_commands import simian
 from simian_army.core.util.text import tally
 from simian_army.core.util.times import TimeForm, format_time
 from simian_army.monitoring.log import log_line
-from simian_army.results.denials import brief_denial_text
-from simian_army.results.explanation import Explanation
-from simian_army.results.model import REFUSED, REPORTED
-from simian_army.results.outcome_explanations import explain_outcome
-from simian_army.results.phrases import monkey_text, name_list, short_names
-from simian_army.results.record import RunRecord, describe_author, detail_of
-from simian_army.results.view import RunView, label_of_outcome, view_run
+from simian_army.results.base.explanation import Explanation
+from simian_army.results.base.phrases import monkey_text, name_list, short_names
+from simian_army.results.base.result import REFUSED, REPORTED
+from simian_army.results.base.run_record import RunRecord, describe_author, detail_of
+from simian_army.results.explain.denials import brief_denial_text
+from simian_army.results.explain.outcome_explanations import explain_outcome
+from simian_army.results.runs.view import RunView, label_of_outcome, view_run
 from simian_army.terminal.output import width_of_stderr, wrap_text
 
 _CHANGES = (Phase.INJECTED, Phase.REVERTED, Phase.ADOPTED)

@@ -11,9 +11,9 @@ from msgspec import Struct
 from simian_army.core.util.clock import Clock
 from simian_army.core.util.text import span
 from simian_army.core.util.values import replace
-from simian_army.results.record import RunRecord
-from simian_army.results.running import HELD, Wait
-from simian_army.results.view import RunView
+from simian_army.results.base.run_record import RunRecord
+from simian_army.results.runs.current_waits import HELD, Wait
+from simian_army.results.runs.view import RunView
 from simian_army.terminal import output
 
 SHORT = 1.0

@@ -11,10 +11,10 @@ from simian_army.core.events.payloads.faults import CheckedData, EndData, Intent
 from simian_army.core.events.payloads.runs import SummaryData
 from simian_army.core.model.waivers import waive_options
 from simian_army.core.util.times import format_time
-from simian_army.results.denials import STATES, waivers_to_allow
-from simian_army.results.pending_runs import how_to_reject
-from simian_army.results.phrases import describe_measuring_gap, monkey_text, short_names
-from simian_army.results.record import RunRecord
+from simian_army.results.base.phrases import describe_measuring_gap, monkey_text, short_names
+from simian_army.results.base.run_record import RunRecord
+from simian_army.results.explain.denials import STATES, waivers_to_allow
+from simian_army.results.runs.pending_runs import how_to_reject
 from simian_army.terminal.needs import print_needs, print_rerun
 from simian_army.terminal.output import command, note, remedy, say
 

@@ -17,7 +17,7 @@ from simian_army.core.model.resilience.model import ResilienceReport
 from simian_army.core.util.errors import Refused
 from simian_army.core.util.text import join_first
 from simian_army.core.util.values import Value
-from simian_army.results.model import EXIT_CODES, INCOMPLETE, Result, result
+from simian_army.results.base.result import EXIT_CODES, INCOMPLETE, Result, result
 from simian_army.results.resilience.untested import untested_found
 from simian_army.terminal import output
 
@@ -92,7 +92,7 @@ def run_test(
     """
     if fail_on is None:
         return run().exit_code
-    from simian_army.results.readiness import unresolved_failures
+    from simian_army.results.fleet.readiness import unresolved_failures
 
     try:
         found = run()

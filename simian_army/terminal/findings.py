@@ -10,7 +10,7 @@ from simian_army.core.model.targets import is_whole_group
 from simian_army.core.util.printed_commands import simian
 from simian_army.core.util.text import counted, join_first
 from simian_army.monkeys.conformity.monkey import REASONS
-from simian_army.results.phrases import workload_names
+from simian_army.results.base.phrases import workload_names
 from simian_army.terminal import output
 
 if TYPE_CHECKING:

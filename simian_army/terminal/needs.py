@@ -6,7 +6,7 @@ from collections.abc import Sequence
 
 from simian_army.core.model.unmet_needs import Need
 from simian_army.core.model.waivers import Waiver, waive_options
-from simian_army.results.phrases import short_names
+from simian_army.results.base.phrases import short_names
 from simian_army.terminal import output
 
 KIND_WIDTH = 10

@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from simian_army.results.pending_runs import PendingRun
+from simian_army.results.runs.pending_runs import PendingRun
 from simian_army.terminal import output
 
 LABEL_WIDTH = len("parameters  ")

@@ -11,12 +11,12 @@ from simian_army.core.events.event import AuditEvent, Phase
 from simian_army.core.util.grouping import group_by
 from simian_army.core.util.printed_commands import simian
 from simian_army.core.util.values import Value
-from simian_army.results.explanation import Explanation
-from simian_army.results.measurements import STAGES, measurements_in, to_data, values_in
-from simian_army.results.model import STUCK, Result, ResultKind, sentence
-from simian_army.results.record import ROLLOUT, RunRecord
-from simian_army.results.view import RunStage, RunView
-from simian_army.results.view_reader import RunViews
+from simian_army.results.base.explanation import Explanation
+from simian_army.results.base.measurements import STAGES, measurements_in, to_data, values_in
+from simian_army.results.base.result import STUCK, Result, ResultKind, sentence
+from simian_army.results.base.run_record import ROLLOUT, RunRecord
+from simian_army.results.runs.view import RunStage, RunView
+from simian_army.results.runs.view_reader import RunViews
 from simian_army.terminal.output import command, say, table
 
 COLORS: Mapping[ResultKind, str] = {"failed": "red", "inconclusive": "yellow", "not tested": "cyan", "passed": "green"}

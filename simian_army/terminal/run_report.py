@@ -8,8 +8,8 @@ from simian_army.core.util.times import TimeForm, format_time, zone_name
 from simian_army.report import coverage as coverage_text
 from simian_army.report import words
 from simian_army.report.model import Cause, PeriodReport, Report, Section
-from simian_army.results.explanation import Explanation
-from simian_army.results.failures import WorkloadFailure
+from simian_army.results.base.explanation import Explanation
+from simian_army.results.runs.failures import WorkloadFailure
 from simian_army.terminal import output
 from simian_army.terminal.result import LABEL_WIDTH, print_explanation
 

@@ -16,13 +16,13 @@ from simian_army.core.util.grouping import group_by
 from simian_army.core.util.printed_commands import simian
 from simian_army.core.util.text import counted, span, tally
 from simian_army.core.util.values import replace
-from simian_army.results.denials import denied_counts, ineligible_counts, refusals
-from simian_army.results.explanation import Advice, Explanation
-from simian_army.results.failures import WorkloadFailure, failures_in
-from simian_army.results.model import REPORTED, STUCK, Result
-from simian_army.results.phrases import name_list, short_names
-from simian_army.results.runs import count_results
-from simian_army.results.view import RunView
+from simian_army.results.base.explanation import Advice, Explanation
+from simian_army.results.base.phrases import name_list, short_names
+from simian_army.results.base.result import REPORTED, STUCK, Result
+from simian_army.results.explain.denials import denied_counts, ineligible_counts, refusals
+from simian_army.results.runs.failures import WorkloadFailure, failures_in
+from simian_army.results.runs.run_results import count_results
+from simian_army.results.runs.view import RunView
 from simian_army.terminal import output
 from simian_army.terminal.events import (
     WORD_WIDTH,

@@ -7,11 +7,11 @@ from datetime import datetime
 
 from simian_army.core.util.times import TimeForm, format_time
 from simian_army.core.util.values import replace
-from simian_army.results import summary_codes as codes
-from simian_army.results.model import sentence
-from simian_army.results.phrases import short_names
-from simian_army.results.retest_status import ignored_notes
-from simian_army.results.workload_view import MonkeyPlan, WorkloadView, describe_fault, describe_target
+from simian_army.results.base.phrases import short_names
+from simian_army.results.base.result import sentence
+from simian_army.results.explain.retest_status import ignored_notes
+from simian_army.results.fleet import summary_codes as codes
+from simian_army.results.fleet.workload_view import MonkeyPlan, WorkloadView, describe_fault, describe_target
 from simian_army.terminal import output
 from simian_army.terminal.result import print_explanation
 

@@ -8,7 +8,7 @@ from pathlib import Path
 
 from simian_army.app.context import open_context, read_config
 from simian_army.core.events.event import Phase
-from simian_army.results.game_day_progress import GameDayProgress, read_progress
+from simian_army.results.runs.game_day_progress import GameDayProgress, read_progress
 from tests.console.visitor import Reply, Visitor, visiting
 from tests.stories.shop import EVICT_PODS, Shop
 from tools.cluster.waiting import until

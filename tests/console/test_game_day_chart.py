@@ -22,8 +22,8 @@ from simian_army.core.events.fault_events import fault_json
 from simian_army.core.model.entities import Fault
 from simian_army.features.gameday.log import GameDayLog
 from simian_army.report.charts import WIDTH
-from simian_army.results.game_day_progress import FOR_PERSON, FOR_RESUME, FOR_TIME, GameDayProgress
-from simian_army.results.measurements import Measurement, Sample, to_data
+from simian_army.results.base.measurements import Measurement, Sample, to_data
+from simian_army.results.runs.game_day_progress import FOR_PERSON, FOR_RESUME, FOR_TIME, GameDayProgress
 from simian_army.testing.fakes import FakeClock
 from tests.console.game_days import PAGE
 from tests.console.visitor import Reply, Visitor

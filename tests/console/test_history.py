@@ -12,9 +12,9 @@ from simian_army.core.events.event import EventFactory, Phase, Run
 from simian_army.core.util.clock import SystemClock
 from simian_army.core.util.values import replace
 from simian_army.ledger.ledger import SqlLedger
-from simian_army.results.outcomes import outcome_data
-from simian_army.results.runs import result_of
-from simian_army.results.view_reader import RunViews
+from simian_army.results.explain.outcomes import outcome_data
+from simian_army.results.runs.run_results import result_of
+from simian_army.results.runs.view_reader import RunViews
 from tests.ledger.conftest import new_place, place
 from tests.ledger.places import KEY, NOW, opened
 from tests.results.evidence import evidence

@@ -10,7 +10,7 @@ from playwright.sync_api import expect
 from simian_army.console import coverage
 from simian_army.core.util.values import replace
 from simian_army.report.web_page import write_coverage
-from simian_army.results.coverage import Cell
+from simian_army.results.fleet.coverage import Cell
 from tests.chromium import DESKTOP, PHONE, Tabs, barriers
 from tests.console.faults import INJECTED, WEB, halt_of, record
 from tests.console.visitor import visiting

@@ -22,7 +22,7 @@ from simian_army.monkeys.conformity.manifest_rules import RULES
 from simian_army.monkeys.conformity.proofs import command_for
 from simian_army.monkeys.conformity.remedies import change_pods, patch
 from simian_army.monkeys.conformity.rule import REPLICAS, Problem
-from simian_army.results.cause_advice import advice_for
+from simian_army.results.explain.cause_advice import advice_for
 from simian_army.safety.halts.kubernetes import NamespaceSource
 from tests.safety.scenes import instance, pod
 from tests.sources import HOME, source_files

@@ -10,7 +10,7 @@ from simian_army.counters.samples import Period
 from simian_army.counters.scrapes import RequestSamples
 from simian_army.counters.waiting import WaitLimits
 from simian_army.platforms.prometheus_series import Series
-from simian_army.results.user_requests import judge_requests
+from simian_army.results.verdict.real_requests import judge_requests
 
 RECORDING = Path(__file__).with_name("recorded_counters.txt")
 FAULT_SECONDS = 10

@@ -14,7 +14,7 @@ from simian_army.counters.samples import Period
 from simian_army.counters.scrapes import RequestSamples
 from simian_army.counters.waiting import DEFAULT_LIMITS, ScrapePending, WaitLimits
 from simian_army.platforms.prometheus_series import Series
-from simian_army.results.user_requests import judge_requests
+from simian_army.results.verdict.real_requests import judge_requests
 
 FAULT = Period(1210, 1220)
 OFTEN = range(0, 1800, 15)

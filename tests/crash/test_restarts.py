@@ -14,8 +14,8 @@ from simian_army.extensions.restarts import health, workload
 from simian_army.faults.kubernetes.latency import service_latency
 from simian_army.faults.kubernetes.pod_evict import PodEvict
 from simian_army.measuring import sampling
-from simian_army.results.record import read_record
-from simian_army.results.runs import run_result
+from simian_army.results.base.run_record import read_record
+from simian_army.results.runs.run_results import run_result
 from simian_army.testing.kubernetes_objects import target_objects
 from tests.cheap import take_shortcuts
 from tests.crash.dying_agent import KEPT, PROCESSES, TIME_LIMIT, Killer

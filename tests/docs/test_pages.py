@@ -33,8 +33,8 @@ from simian_army.features.resilience import failures
 from simian_army.features.resilience.harness import messages, proxy
 from simian_army.features.resilience.observations.start_and_stop import Startup
 from simian_army.features.resilience.registry import all_failures
-from simian_army.results.game_days import RESULT_KINDS
-from simian_army.results.model import EXIT_CODES
+from simian_army.results.base.result import EXIT_CODES
+from simian_army.results.runs.game_days import RESULT_KINDS
 from simian_army.testing import FaultCase, KubernetesWorld, conformance
 from tests.config.samples import KNOWN
 from tests.crash.points import CASES

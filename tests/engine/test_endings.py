@@ -12,7 +12,7 @@ from simian_army.core.util.values import replace
 from simian_army.engine.hold import CONSENT_EVERY
 from simian_army.engine.observe import observe_effect
 from simian_army.engine.open_fault import OpenFault
-from simian_army.results.record import TIME_IS_OVER
+from simian_army.results.base.run_record import TIME_IS_OVER
 from tests.engine.fakes import HolderSetup, Lever
 
 RUNNING = Evidence(holds=True, detail="running")

@@ -13,9 +13,9 @@ from simian_army.core.events.backends import Ledger
 from simian_army.core.events.event import AuditEvent, Phase
 from simian_army.core.model.kubernetes.workload_facts import PastFault
 from simian_army.engine.conformity.history import read_faults
-from simian_army.results.measurements import Conclusion, to_data
-from simian_army.results.outcomes import outcome_data
-from simian_army.results.requests import RequestTotals
+from simian_army.results.base.measurements import Conclusion, to_data
+from simian_army.results.base.sent_requests import RequestTotals
+from simian_army.results.explain.outcomes import outcome_data
 from tests.engine.fakes import NOW
 from tests.results.evidence import counted, evidence
 

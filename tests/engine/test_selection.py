@@ -25,7 +25,7 @@ from simian_army.engine.select import (
     select_by_rules,
 )
 from simian_army.monkeys.chaos import ChaosMonkey
-from simian_army.results.ramp_up import Exposure
+from simian_army.results.fleet.ramp_up import Exposure
 from simian_army.scheduler.fire_times import IntervalSchedule, fires_on
 from simian_army.scheduler.pacing import Pacing
 from simian_army.scheduler.working_days import WorkingWeek

@@ -10,7 +10,7 @@ from simian_army.core.plugins.ports.aws import SETTLING
 from simian_army.counters.balancer import READ_EVERY, BalancerReader, Minute
 from simian_army.counters.samples import Period
 from simian_army.counters.waiting import ScrapePending
-from simian_army.results.real_work import counter_name
+from simian_army.results.verdict.real_work import counter_name
 from tests.histories.counter_samples import MINUTE, Scrape, draw_scrapes, find_truth, healthy_wait, was_down
 from tests.histories.criteria import ABOUT_HARM, INJECTED, RECENT, SERIOUS_NOT_FAILED
 from tests.histories.trials import EPOCH, WORKLOAD, Trial, evidence_of, follow_counters, judge

@@ -17,7 +17,7 @@ from simian_army.counters.samples import Period
 from simian_army.counters.scrapes import RequestSamples
 from simian_army.counters.waiting import SAMPLE_DELAY, ScrapePending, WaitLimits
 from simian_army.platforms.prometheus_series import Series
-from simian_army.results.real_work import counter_name
+from simian_army.results.verdict.real_work import counter_name
 from tests.histories.counter_samples import Scrape, draw_scrapes, find_truth, has_gap, healthy_wait, is_cluster_named
 from tests.histories.trials import EPOCH, WORKLOAD, Trial, evidence_of, follow_counters, judge
 from tests.histories.truth import RECOVERY_LIMIT, History, Outage, draw_monitoring

@@ -25,7 +25,7 @@ from simian_army.measuring.owner_limits import DEFAULT_TIMEOUT, OwnerLimits
 from simian_army.measuring.partial_outage import HANG
 from simian_army.measuring.request_stream import MIN_RATE, RequestSource, Response
 from simian_army.measuring.run_measurements import Measured, MeasuredRun, RunMeasurements, RunProgress
-from simian_army.results.measurements import Answer, Sample
+from simian_army.results.base.measurements import Answer, Sample
 from simian_army.testing import FakeClock
 from tests.histories.criteria import ABOUT_HARM, FALSE_FAILURE, INJECTED
 from tests.histories.trials import EPOCH, LONGEST_RUN, WORKLOAD, Trial, Truth, evidence_of, judge

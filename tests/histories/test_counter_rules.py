@@ -7,7 +7,9 @@ import pytest
 from simian_army.counters import baseline, clumps, request_counts, scrapes
 from simian_army.counters.request_sources import PRESETS
 from simian_army.counters.waiting import WaitLimits
-from simian_army.results import retests, user_requests, verdict
+from simian_army.results.verdict import real_requests as user_requests
+from simian_army.results.verdict import retests
+from simian_army.results.verdict import rules as verdict
 from tests.histories import counters, trials
 from tests.histories.disabled_rules import assert_needed, disturbed_by, harmed, harmless, returning
 from tests.histories.truth import draw_monitoring

@@ -9,7 +9,7 @@ from simian_army.measuring import baseline, outages, partial_outage, route_rules
 from simian_army.measuring.run_measurements import RunMeasurements
 from simian_army.measuring.sampling import SteadyStateRecord
 from simian_army.measuring.timeline import FaultTimeline
-from simian_army.results import verdict
+from simian_army.results.verdict import rules as verdict
 from tests.histories import expected_errors, requests
 from tests.histories.disabled_rules import assert_needed, disturbed_by, harmed, harmless, returning
 from tests.histories.expected_errors import with_expected_errors

@@ -12,9 +12,9 @@ from simian_army.core.evidence.real_work import UserRequests
 from simian_army.core.evidence.retests import EarlierFailure, RetestEvidence
 from simian_army.core.util.values import replace
 from simian_army.counters.waiting import AFTER_FAILURE, PROXY_TIMEOUT, ReadSchedule, ScrapePending
-from simian_army.results.model import qualified
-from simian_army.results.real_work import failing_services
-from simian_army.results.verdict import decide
+from simian_army.results.base.result import qualified
+from simian_army.results.verdict.real_work import failing_services
+from simian_army.results.verdict.rules import decide
 from tests.histories.truth import RECOVERY_LIMIT, History
 
 EPOCH = 1_800_000_000.0

@@ -21,7 +21,7 @@ from simian_army.judge.metrics.members import parse_members
 from simian_army.judge.metrics.prometheus import PrometheusMetrics
 from simian_army.judge.model import Judgement, Metric, MetricResult, Rules
 from simian_army.platforms.probe_server import ProbeServer
-from simian_army.results.measurements import Answer, ProbeConclusion
+from simian_army.results.base.measurements import Answer, ProbeConclusion
 from simian_army.testing import FakeClock
 from tests.judge.metrics import range_answer, shop_answer
 from tests.safety.probes.probing import pod

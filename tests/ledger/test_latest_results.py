@@ -21,9 +21,9 @@ from simian_army.core.model.tested_workloads import Location, Subject
 from simian_army.core.util.values import replace
 from simian_army.ledger import latest_outcomes
 from simian_army.ledger.ledger import SqlLedger
-from simian_army.results.coverage import cell_of
-from simian_army.results.latest_results import read_fault_results, read_test_results
-from simian_army.results.outcomes import fault_id, outcome_data
+from simian_army.results.explain.outcomes import fault_id, outcome_data
+from simian_army.results.fleet.coverage import cell_of
+from simian_army.results.fleet.latest_results import read_fault_results, read_test_results
 from simian_army.results.resilience.history import read_tests
 from tests.ledger.places import NOW, Place, note, opened
 from tests.results.evidence import counted, evidence, route, workload

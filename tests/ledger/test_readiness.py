@@ -13,8 +13,8 @@ from simian_army.core.events.fault_events import fault_json
 from simian_army.core.model.entities import Fault, Target
 from simian_army.ledger.ledger import SqlLedger
 from simian_army.recovery.watchdog.state import WatchdogState
-from simian_army.results import readiness
-from simian_army.results.readiness import Readiness, check_ready
+from simian_army.results.fleet import readiness
+from simian_army.results.fleet.readiness import Readiness, check_ready
 from simian_army.testing.fakes import FakeClock
 from tests.ledger.places import NOW, Place, opened
 

@@ -7,7 +7,7 @@ from simian_army.core.model.outbound_ports import DNS
 from simian_army.measuring.owner_limits import OwnerLimits
 from simian_army.measuring.route_rules import RouteLimits, judge_route
 from simian_army.measuring.timeline import FaultTimeline
-from simian_army.results.requests import SentRequest
+from simian_army.results.base.sent_requests import SentRequest
 
 REDIS = 6379
 POSTGRES = 5432

@@ -8,7 +8,7 @@ from simian_army.core.util.values import replace
 from simian_army.faults.pass_criteria import toxic_latency
 from simian_army.measuring.exposure import combine_routes, judge_exposure
 from simian_army.measuring.timeline import FaultTimeline
-from simian_army.results.requests import SentRequest
+from simian_army.results.base.sent_requests import SentRequest
 
 FAST = 5.0
 SLOW = 305.0

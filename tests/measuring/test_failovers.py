@@ -6,7 +6,7 @@ from simian_army.faults.aws.db_failover.fault import DbFailover
 from simian_army.measuring.owner_limits import OwnerLimits
 from simian_army.measuring.route_rules import RouteLimits, judge_route
 from simian_army.measuring.timeline import FaultTimeline
-from simian_army.results.requests import SentRequest
+from simian_army.results.base.sent_requests import SentRequest
 
 START = 1000
 COMPLETE = START + 90

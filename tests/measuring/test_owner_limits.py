@@ -16,7 +16,7 @@ from simian_army.measuring.request_stream import RequestStream, Response
 from simian_army.measuring.sampling import SteadyStateRecord
 from simian_army.measuring.timeline import FaultTimeline
 from simian_army.platforms.kubernetes.service_address import ServiceAddress
-from simian_army.results.requests import SentRequest
+from simian_army.results.base.sent_requests import SentRequest
 from simian_army.safety.probes.traffic import ServiceClient
 from tests.engine.fakes import FakeClock
 

@@ -7,7 +7,7 @@ from simian_army.core.util.values import replace
 from simian_army.measuring.partial_outage import HANG, find_gap
 from simian_army.measuring.route_rules import RouteLimits, judge_route
 from simian_army.measuring.timeline import FaultTimeline
-from simian_army.results.requests import SentRequest
+from simian_army.results.base.sent_requests import SentRequest
 
 FAULT = FaultTimeline(PassCriteria(allowance=10, stays_in_service=True), effect=100, observed=100, revert=145)
 

@@ -11,8 +11,8 @@ from simian_army.core.util.threads import start_thread
 from simian_army.measuring.request_stream import RequestSource, RequestStream, Response
 from simian_army.measuring.sampling import AFTER, EVERY, SteadyStateRecord
 from simian_army.measuring.timeline import FaultTimeline
-from simian_army.results.measurements import Answer, Sample
-from simian_army.results.requests import Percentiles, RequestTotals, evidence_text, percentiles
+from simian_army.results.base.measurements import Answer, Sample
+from simian_army.results.base.sent_requests import Percentiles, RequestTotals, evidence_text, percentiles
 from tests.engine.fakes import FakeClock
 
 OK = Response(fine=True, took=2.0)

@@ -9,7 +9,7 @@ from simian_army.measuring.request_stream import RequestSource, RequestStream, R
 from simian_army.measuring.sampling import SteadyStateRecord
 from simian_army.measuring.stalls import StallTimer
 from simian_army.measuring.timeline import FaultTimeline
-from simian_army.results.measurements import Answer, Sample
+from simian_army.results.base.measurements import Answer, Sample
 from tests.engine.fakes import FakeClock
 
 OK = Response(fine=True, took=2.0)

@@ -18,7 +18,7 @@ from simian_army.core.util.values import replace
 from simian_army.engine.hold import FaultHolder
 from simian_army.measuring.request_stream import RATE, RequestSource, RequestStream, Response
 from simian_army.measuring.sampling import AFTER, EVERY, SAVE_EVERY, ProbeRecord, SteadyStateRecord
-from simian_army.results.measurements import (
+from simian_army.results.base.measurements import (
     Answer,
     Conclusion,
     Measure,
@@ -28,7 +28,7 @@ from simian_army.results.measurements import (
     conclusion_of,
     measurement_of,
 )
-from simian_army.results.requests import SentRequest
+from simian_army.results.base.sent_requests import SentRequest
 from tests.engine.fakes import FakeClock, FakeLedger, HolderSetup, Lever
 
 

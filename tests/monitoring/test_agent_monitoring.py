@@ -32,7 +32,7 @@ from simian_army.core.util.errors import ConfigError, LedgerError
 from simian_army.ledger.ledger import SqlLedger
 from simian_army.monitoring.notifications.apprise import AppriseNotifier
 from simian_army.monitoring.open_faults import OpenFaultCounts
-from simian_army.results.outcomes import later_harm_event
+from simian_army.results.explain.outcomes import later_harm_event
 from tests.monitoring.notifications.receiver import Receiver
 from tests.stories.shop import CORDON_NODES, NOON, Shop, monkey, revert_all, run_monkey
 from tools.cluster.waiting import until

@@ -21,8 +21,8 @@ from simian_army.core.util.errors import LedgerError
 from simian_army.core.util.values import replace
 from simian_army.monitoring.kubernetes_events.message import LONGEST_MESSAGE, events_of_failures, events_of_run
 from simian_army.monitoring.kubernetes_events.writer import EventWriter
-from simian_army.results.outcomes import outcome_data, revise
-from simian_army.results.view import view_ended_run
+from simian_army.results.explain.outcomes import outcome_data, revise
+from simian_army.results.runs.view import view_ended_run
 from simian_army.testing import FakeClock
 from tests.results.evidence import CART, WEB, evidence, workload
 from tests.safety.scenes import NOW, node, pod

@@ -19,7 +19,7 @@ from simian_army.monitoring.coverage_counts import CoverageCounts
 from simian_army.monitoring.health import AgentStatus
 from simian_army.monitoring.metrics import Metrics
 from simian_army.monitoring.open_faults import MAX_OPEN, SHOWN_AFTER, FaultLabels, OpenFaultCounts
-from simian_army.results.outcomes import revise
+from simian_army.results.explain.outcomes import revise
 from simian_army.testing.fakes import FakeClock
 
 DOCS = Path(__file__).parents[2] / "docs" / "reference/metrics-and-events.md"

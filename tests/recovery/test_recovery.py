@@ -18,7 +18,7 @@ from simian_army.core.util.threads import PeriodicTask
 from simian_army.core.util.values import replace
 from simian_army.measuring.run_measurements import UNCOMPARED
 from simian_army.recovery.watchdog.record import CheckedRecord
-from simian_army.results.measurements import JUDGE, Measurement, Sample, to_data
+from simian_army.results.base.measurements import JUDGE, Measurement, Sample, to_data
 from simian_army.testing import FakeClock
 from tests.engine.fakes import NOW
 from tests.recovery.world import HOLD, World

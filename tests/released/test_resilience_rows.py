@@ -9,7 +9,7 @@ from simian_army.core.events.fault_events import fault_json
 from simian_army.core.events.payloads.base import AnyData
 from simian_army.core.util.values import replace
 from simian_army.recovery.watchdog.record import Record, from_text, to_text
-from simian_army.results.record import read_record
+from simian_army.results.base.run_record import read_record
 from tests.ledger.places import NOW, File, note, opened
 from tests.recovery.watchdog.stores import FLEET, KEY, held
 

@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from simian_army.results.coverage import Cell, Coverage, Weakness, WorkloadCoverage
+from simian_army.results.fleet.coverage import Cell, Coverage, Weakness, WorkloadCoverage
 from tests.report.recording import NOON
 
 

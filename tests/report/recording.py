@@ -19,7 +19,7 @@ from simian_army.judge.model import Judgement, MetricResult
 from simian_army.ledger.ledger import SqlLedger
 from simian_army.report.model import Report
 from simian_army.report.runs import read_run
-from simian_army.results.measurements import (
+from simian_army.results.base.measurements import (
     Conclusion,
     Measurement,
     ProbeConclusion,

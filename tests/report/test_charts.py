@@ -10,7 +10,7 @@ from simian_army.core.util.values import replace
 from simian_army.report.charts import Axis, fault_chart, probe_chart
 from simian_army.report.model import InjectedFault, MeasuredProbe, Section
 from simian_army.report.words import time_line
-from simian_army.results.measurements import Measurement, Sample
+from simian_army.results.base.measurements import Measurement, Sample
 from tests.report.recording import NOON
 
 START = NOON.timestamp()

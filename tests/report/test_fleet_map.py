@@ -11,7 +11,7 @@ import pytest
 from simian_army.ledger.ledger import SqlLedger
 from simian_army.report import web_page
 from simian_army.report.periods import read_period
-from simian_army.results.coverage import Cell, WorkloadCoverage
+from simian_army.results.fleet.coverage import Cell, WorkloadCoverage
 from tests.report.coverage_rows import coverage_of, row
 from tests.report.recording import NOON
 

@@ -23,14 +23,14 @@ from simian_army.features.resilience.report.content import results_of
 from simian_army.features.resilience.report.formats import write
 from simian_army.report import dependency_impact
 from simian_army.report.formats import Format
-from simian_army.results.dependency_impact import Dependent
-from simian_army.results.record import FaultRecord, RunRecord
+from simian_army.results.base.run_record import FaultRecord, RunRecord
+from simian_army.results.fleet.dependency_impact import Dependent
 from simian_army.results.resilience import dependency_table
 from simian_army.results.resilience.dependency_effects import effects_of
 from simian_army.results.resilience.published import parse_summary, write_summary
 from simian_army.results.resilience.result import report_result
 from simian_army.results.resilience.untested import misses_command_line
-from simian_army.results.runs import run_result
+from simian_army.results.runs.run_results import run_result
 from simian_army.terminal.fail_on import FailTestOn, Strictness
 from simian_army.terminal.result import print_result
 from tests.report.tested import report_of

@@ -10,7 +10,7 @@ from simian_army.ledger.ledger import SqlLedger
 from simian_army.report import markdown, web_page
 from simian_army.report.matrix import matrix_of
 from simian_army.report.periods import read_period
-from simian_army.results.coverage import STATES, Cell
+from simian_army.results.fleet.coverage import STATES, Cell
 from tests.report.coverage_rows import coverage_of, row
 from tests.report.markup import HOSTILE, Tags
 from tests.report.recording import NOON, Recorder, record_eviction

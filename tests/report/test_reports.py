@@ -36,8 +36,8 @@ from simian_army.report.model import Status
 from simian_army.report.periods import read_period
 from simian_army.report.runs import report_run
 from simian_army.report.words import end_text
-from simian_army.results.explanation import Advice
-from simian_army.results.measurements import (
+from simian_army.results.base.explanation import Advice
+from simian_army.results.base.measurements import (
     Conclusion,
     Measurement,
     ProbeConclusion,
@@ -45,9 +45,9 @@ from simian_army.results.measurements import (
     SteadyStateResult,
     to_data,
 )
-from simian_army.results.requests import Percentiles, RequestSecond, RequestTotals
-from simian_army.results.runs import result_of
-from simian_army.results.view import view_run
+from simian_army.results.base.sent_requests import Percentiles, RequestSecond, RequestTotals
+from simian_army.results.runs.run_results import result_of
+from simian_army.results.runs.view import view_run
 from tests.released.crashed_agent import SAVED, put_ledger
 from tests.report.junit_schema import problems
 from tests.report.markup import HOSTILE, Tags

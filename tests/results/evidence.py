@@ -1,4 +1,4 @@
-"""An example of the evidence for each rule in ``results/verdict.py``. The target is a pod of ``web``."""
+"""An example of the evidence for each rule in ``results/verdict/rules.py``. The target is a pod of ``web``."""
 
 from simian_army.core.evidence.fault_evidence import (
     FaultEvidence,

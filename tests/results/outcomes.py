@@ -3,10 +3,10 @@
 from simian_army.core.events.event import EventFactory, Phase, Run
 from simian_army.core.events.payloads.results import OutcomeData
 from simian_army.core.model.entities import Target
-from simian_army.results.measurements import Conclusion
-from simian_army.results.outcomes import outcome_data
-from simian_army.results.record import FaultRecord, RunRecord
-from simian_army.results.user_impact import totals_of
+from simian_army.results.base.measurements import Conclusion
+from simian_army.results.base.run_record import FaultRecord, RunRecord
+from simian_army.results.explain.outcomes import outcome_data
+from simian_army.results.explain.user_impact import totals_of
 from simian_army.testing.fakes import NOW, FakeClock
 from tests.results.evidence import WEB
 

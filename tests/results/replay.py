@@ -32,9 +32,9 @@ from simian_army.features.gameday.report import read_report
 from simian_army.ledger.ledger import SqlLedger
 from simian_army.report import markdown, web_page
 from simian_army.report.periods import read_period
-from simian_army.results.model import qualified
-from simian_army.results.view import RunView
-from simian_army.results.workload_faults import reached_workloads
+from simian_army.results.base.result import qualified
+from simian_army.results.fleet.workload_faults import reached_workloads
+from simian_army.results.runs.view import RunView
 from simian_army.terminal import output
 from simian_army.terminal.result import LastRun
 from simian_army.testing.fakes import FakeClock

@@ -12,7 +12,7 @@ from simian_army.core.events.fault_events import fault_json
 from simian_army.core.model.entities import Fault, Target
 from simian_army.core.model.reasons import Code, Reason, reason_json
 from simian_army.core.util.values import replace
-from simian_army.results.measurements import (
+from simian_army.results.base.measurements import (
     Conclusion,
     Measurement,
     ProbeConclusion,
@@ -20,7 +20,7 @@ from simian_army.results.measurements import (
     SteadyStateResult,
     to_data,
 )
-from simian_army.results.record import TIME_IS_OVER
+from simian_army.results.base.run_record import TIME_IS_OVER
 
 WEB = "shop/Deployment/web"
 DENIED = [

@@ -13,8 +13,8 @@ from simian_army.core.model.entities import Fault, Target
 from simian_army.core.model.kubernetes.pods import PodReport
 from simian_army.core.model.targets import ObjectReference
 from simian_army.core.util.clock import SystemClock
-from simian_army.results.affected_callers import affected_callers
-from simian_army.results.outcomes import outcome_data
+from simian_army.results.explain.outcomes import outcome_data
+from simian_army.results.runs.affected_callers import affected_callers
 
 CART = "shop/Deployment/cart"
 REDIS = "shop/StatefulSet/redis"

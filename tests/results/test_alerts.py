@@ -8,10 +8,10 @@ from simian_army.core.events.event import EventFactory, Phase, Run
 from simian_army.core.events.payloads.results import OutcomeData
 from simian_army.core.evidence.alerts import AlertChange, AlertResult
 from simian_army.core.model.reasons import Code, Reason
-from simian_army.results.alerts import ExpectedAlert, judge_alert, with_alerts
-from simian_army.results.measurements import Answer, Sample
-from simian_army.results.model import as_untested, result
-from simian_army.results.record import FaultRecord
+from simian_army.results.base.measurements import Answer, Sample
+from simian_army.results.base.result import as_untested, result
+from simian_army.results.base.run_record import FaultRecord
+from simian_army.results.runs.alerts import ExpectedAlert, judge_alert, with_alerts
 from simian_army.testing.fakes import NOW, FakeClock
 
 EXPECTED = ExpectedAlert(fires_within=60, recovers_within=30)

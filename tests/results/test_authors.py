@@ -6,7 +6,7 @@ import pytest
 
 from simian_army.core.events.event import EventFactory, Phase
 from simian_army.core.events.payloads.fleet import HaltData
-from simian_army.results.authors import author_of
+from simian_army.results.base.authors import author_of
 from tests.engine.fakes import FakeClock
 
 MANAGER = "an unknown user (field manager bob)"

@@ -24,9 +24,9 @@ from simian_army.platforms.kubernetes import warning_events
 from simian_army.platforms.kubernetes.object_events import REPORTER
 from simian_army.platforms.kubernetes.pod_feeds import PodFeeds
 from simian_army.platforms.kubernetes.pod_states import STATE_FIELDS, pod_state
-from simian_army.results.advice import to_record_cause
-from simian_army.results.cause_advice import advice_for
-from simian_army.results.outcomes import outcome_data
+from simian_army.results.base.advice import to_record_cause
+from simian_army.results.explain.cause_advice import advice_for
+from simian_army.results.explain.outcomes import outcome_data
 from simian_army.testing.fakes import FakeClock
 
 INJECTED = datetime(2026, 11, 23, 12, tzinfo=UTC)

@@ -4,10 +4,10 @@ import pytest
 
 from simian_army.core.events.payloads.faults import EndData
 from simian_army.core.model.reasons import Code
-from simian_army.results.callers import traffic_caveat, traffic_caveats
-from simian_army.results.record import FaultRecord
-from simian_army.results.requests import RequestTotals
-from simian_army.results.user_impact import describe_users
+from simian_army.results.base.run_record import FaultRecord
+from simian_army.results.base.sent_requests import RequestTotals
+from simian_army.results.explain.caller_notes import traffic_caveat, traffic_caveats
+from simian_army.results.explain.user_impact import describe_users
 from simian_army.testing.fakes import NOW
 
 UNKNOWN = "it is unknown whether any traffic crossed the proxy"

@@ -6,8 +6,8 @@ import pytest
 
 from simian_army.core.evidence.cloud_problems import CloudProblems, StoppedTask
 from simian_army.core.evidence.fault_evidence import FaultEvidence, WorkloadEvidence
-from simian_army.results.causes import find_causes
-from simian_army.results.verdict import decide
+from simian_army.results.explain.causes import find_causes
+from simian_army.results.verdict.rules import decide
 
 SERVICE = "123456789012/eu-west-1/Service/shop/web"
 

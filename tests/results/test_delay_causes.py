@@ -7,9 +7,9 @@ from simian_army.faults.pass_criteria import latency
 from simian_army.measuring.exposure import with_failures
 from simian_army.measuring.slow_requests import MOST_OPEN, summarise_times
 from simian_army.measuring.timeline import FaultTimeline
-from simian_army.results.cause_advice import advice_for
-from simian_army.results.request_causes import request_cause
-from simian_army.results.requests import SentRequest
+from simian_army.results.base.sent_requests import SentRequest
+from simian_army.results.explain.cause_advice import advice_for
+from simian_army.results.explain.request_causes import request_cause
 from tests.results.evidence import CART, evidence, route, workload
 
 REVERT = 104.0

@@ -12,11 +12,11 @@ from simian_army.core.model.reasons import Code, Reason
 from simian_army.core.util.values import replace
 from simian_army.faults.pass_criteria import NODE_LOSS
 from simian_army.monitoring.notifications.channel import Subscription
-from simian_army.results.cause_advice import advice_for
-from simian_army.results.model import result
-from simian_army.results.outcome_explanations import explain_for_owner, explain_outcome
-from simian_army.results.phrases import duration_text, short_names
-from simian_army.results.runs import run_result
+from simian_army.results.base.phrases import duration_text, short_names
+from simian_army.results.base.result import result
+from simian_army.results.explain.cause_advice import advice_for
+from simian_army.results.explain.outcome_explanations import explain_for_owner, explain_outcome
+from simian_army.results.runs.run_results import run_result
 from simian_army.terminal.result import print_result
 from tests.results.evidence import CART, EXAMPLES, WEB, evidence, route, workload
 from tests.results.outcomes import judged, run_of

@@ -7,9 +7,9 @@ import pytest
 from simian_army.core.events.attempts import Pause, SpentRate
 from simian_army.core.model.entities import Halt
 from simian_army.core.util.values import replace
-from simian_army.results.explanation import Explanation
-from simian_army.results.failures import WorkloadFailure
-from simian_army.results.fleet_summary import FailureRow, FleetFacts, summarise
+from simian_army.results.base.explanation import Explanation
+from simian_army.results.fleet.fleet_summary import FailureRow, FleetFacts, summarise
+from simian_army.results.runs.failures import WorkloadFailure
 
 NOW = datetime(2026, 11, 23, 12, tzinfo=UTC)
 RUNNING = FleetFacts("running", {"pods": False, "nodes": False})

@@ -9,7 +9,7 @@ from structlog.testing import capture_logs
 
 from simian_army.core.util.values import replace
 from simian_army.features.summaries.texts import TEXTS
-from simian_army.results.namespace_summary import (
+from simian_army.results.fleet.namespace_summary import (
     MAX_SIZE,
     Denial,
     NamespaceSummary,

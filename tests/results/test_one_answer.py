@@ -28,8 +28,8 @@ from simian_army.monitoring.notifications.message import notice_of
 from simian_army.report.formats import Format
 from simian_army.report.periods import read_period
 from simian_army.report.runs import read_run
-from simian_army.results.measurements import Answer, Sample
-from simian_army.results.runs import result_of
+from simian_army.results.base.measurements import Answer, Sample
+from simian_army.results.runs.run_results import result_of
 from simian_army.testing.fakes import FakeClock
 from tests.report.recording import NOON
 from tests.results.runs import REPORTED, TABLE, Happened, Recording

@@ -13,9 +13,9 @@ from simian_army.core.model.targets import OWNER
 from simian_army.core.util.values import replace
 from simian_army.faults.pass_criteria import NODE_LOSS
 from simian_army.monitoring.notifications.channel import Notifications, Subscription
-from simian_army.results.outcome_explanations import explain_for_owner, explain_outcome
-from simian_army.results.outcomes import outcome_data
-from simian_army.results.verdict import decide
+from simian_army.results.explain.outcome_explanations import explain_for_owner, explain_outcome
+from simian_army.results.explain.outcomes import outcome_data
+from simian_army.results.verdict.rules import decide
 from simian_army.testing.fakes import FakeClock
 from tests.results.evidence import CART, WEB, counted, evidence, route, worker, workload
 

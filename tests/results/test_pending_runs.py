@@ -10,7 +10,7 @@ from simian_army.core.model.entities import Fault, Target
 from simian_army.core.model.waivers import Waiver
 from simian_army.core.util.clock import SystemClock
 from simian_army.monitoring.notifications.message import notice_of
-from simian_army.results.pending_runs import PendingRun
+from simian_army.results.runs.pending_runs import PendingRun
 
 NOON = datetime(2026, 3, 4, 12, tzinfo=UTC)
 RUN = Run("run-1", "simian inject", NOON, "", reason="ticket 99", waiver=Waiver(("hours",), "ada", "release night"))

@@ -13,7 +13,15 @@ from simian_army.core.events.event import AuditEvent, Phase
 from simian_army.core.events.severity import BAD, CLEAN, INCONCLUSIVE, is_bad_outcome
 from simian_army.core.util.amounts import Amount
 from simian_army.ledger.ledger import SqlLedger
-from simian_army.results.ramp_up import DecidingRuns, Exposure, RunOutcome, Stages, StageTracker, exposure, run_outcomes
+from simian_army.results.fleet.ramp_up import (
+    DecidingRuns,
+    Exposure,
+    RunOutcome,
+    Stages,
+    StageTracker,
+    exposure,
+    run_outcomes,
+)
 from tests.engine.fakes import NOW
 
 STAGES = Stages((Amount(1), Amount.parse("5%"), Amount.parse("34%")), 3)

@@ -16,15 +16,15 @@ from simian_army.core.util.conversion import convert
 from simian_army.core.util.values import replace
 from simian_army.faults.pass_criteria import POD_LOSS, latency
 from simian_army.monitoring.notifications.channel import Subscription
-from simian_army.results.failures import FailureLog
-from simian_army.results.model import qualified
-from simian_army.results.outcome_explanations import explain_for_owner, explain_outcome
-from simian_army.results.outcomes import outcome_data, workload_results
-from simian_army.results.real_work import with_readiness
-from simian_army.results.runs import run_result
-from simian_army.results.verdict import decide
-from simian_army.results.view import RelatedEvents, RunStage, RunView
-from simian_army.results.workload_faults import reached_workloads
+from simian_army.results.base.result import qualified
+from simian_army.results.explain.outcome_explanations import explain_for_owner, explain_outcome
+from simian_army.results.explain.outcomes import outcome_data, workload_results
+from simian_army.results.fleet.workload_faults import reached_workloads
+from simian_army.results.runs.failures import FailureLog
+from simian_army.results.runs.run_results import run_result
+from simian_army.results.runs.view import RelatedEvents, RunStage, RunView
+from simian_army.results.verdict.real_work import with_readiness
+from simian_army.results.verdict.rules import decide
 from tests.results.evidence import CART, WEB, counted, evidence, route, worker, workload
 from tests.results.outcomes import judged, run_of
 

@@ -8,8 +8,8 @@ from simian_army.core.evidence.pass_criteria import PassCriteria
 from simian_army.core.evidence.real_work import ErrorTimes
 from simian_army.core.util.values import replace
 from simian_army.faults.pass_criteria import NODE_LOSS, POD_LOSS, latency, pressure
-from simian_army.results.cause_advice import advice_for
-from simian_army.results.request_causes import describe_counted_errors, request_cause
+from simian_army.results.explain.cause_advice import advice_for
+from simian_army.results.explain.request_causes import describe_counted_errors, request_cause
 from tests.results.evidence import CART, WEB, counted, evidence, route, workload
 
 CUT = CauseCode.CUT_AT_SHUTDOWN

@@ -8,7 +8,7 @@ from simian_army.core.evidence.fault_evidence import FaultEvidence, WorkloadEvid
 from simian_army.core.evidence.restart_problems import LastChange, RestartProblem, Symptom
 from simian_army.core.model.reasons import Code, Reason
 from simian_army.core.util.values import replace
-from simian_army.results.outcomes import outcome_data
+from simian_army.results.explain.outcomes import outcome_data
 
 CART = "shop/Deployment/cart"
 FAILING = RestartProblem(CART, Symptom.FAILING, LastChange.FIRST_RESTART, "503")

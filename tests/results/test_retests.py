@@ -16,9 +16,9 @@ from simian_army.faults.kubernetes.route_fault.route_fault import RouteFault
 from simian_army.faults.kubernetes.scale_down import ScaleDown
 from simian_army.faults.pass_criteria import NODE_LOSS, latency, pressure
 from simian_army.faults.toxiproxy.proxy_latency import ProxyLatency
-from simian_army.results.retests import FaultExperiment, describe_shortfall
-from simian_army.results.verdict import decide
-from simian_army.results.workload_notes import retest_notes
+from simian_army.results.explain.workload_notes import retest_notes
+from simian_army.results.verdict.retests import FaultExperiment, describe_shortfall
+from simian_army.results.verdict.rules import decide
 from tests.results.evidence import CART, WEB, evidence, route, workload
 
 POD = Target("kubernetes", "pod", "uid", "web-1", "shop", WEB, None, {})

@@ -5,8 +5,8 @@ from datetime import timedelta
 from simian_army.core.events.event import EventFactory, Phase, Run
 from simian_army.core.events.payloads.faults import EndData
 from simian_army.core.events.payloads.results import OutcomeData
-from simian_army.results.record import FaultRecord, RunRecord
-from simian_army.results.running import current_wait
+from simian_army.results.base.run_record import FaultRecord, RunRecord
+from simian_army.results.runs.current_waits import current_wait
 from simian_army.testing import FakeClock
 from tests.results.evidence import WEB
 from tests.results.outcomes import NOW, POD

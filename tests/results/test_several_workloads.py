@@ -3,8 +3,8 @@
 from datetime import UTC, datetime
 
 from simian_army.core.model.resilience.model import ResilienceReport, ResilienceTest
-from simian_army.results.record import FaultRecord, read_record
-from simian_army.results.runs import run_result
+from simian_army.results.base.run_record import FaultRecord, read_record
+from simian_army.results.runs.run_results import run_result
 
 NOW = datetime(2026, 3, 4, tzinfo=UTC)
 

@@ -7,8 +7,8 @@ from simian_army.core.evidence.pass_criteria import PassCriteria
 from simian_army.measuring.request_stream import RequestSource, RequestStream, Response
 from simian_army.measuring.sampling import SteadyStateRecord
 from simian_army.measuring.timeline import FaultTimeline
-from simian_army.results.measurements import Answer, Sample
-from simian_army.results.requests import SentRequest
+from simian_army.results.base.measurements import Answer, Sample
+from simian_army.results.base.sent_requests import SentRequest
 from tests.engine.fakes import FakeClock
 
 

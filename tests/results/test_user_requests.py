@@ -6,7 +6,7 @@ import pytest
 
 from simian_army.core.evidence.real_work import UserRequests
 from simian_army.core.util.values import replace
-from simian_army.results.user_requests import chance_of_at_least, judge_requests
+from simian_army.results.verdict.real_requests import chance_of_at_least, judge_requests
 
 API = UserRequests("shop/Deployment/api", "api", "proxy", requests=600, seconds=60, usual_requests=600)
 """Ten requests a second, without errors."""

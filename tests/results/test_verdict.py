@@ -10,9 +10,9 @@ from simian_army.core.evidence.pass_criteria import PassCriteria
 from simian_army.faults.pass_criteria import NODE_LOSS, latency
 from simian_army.measuring.exposure import compare_requests
 from simian_army.measuring.timeline import FaultTimeline
-from simian_army.results.model import qualified
-from simian_army.results.requests import SentRequest
-from simian_army.results.verdict import DOUBT_RULES, FAILURE_RULES, decide, slowed_or_failed
+from simian_army.results.base.result import qualified
+from simian_army.results.base.sent_requests import SentRequest
+from simian_army.results.verdict.rules import DOUBT_RULES, FAILURE_RULES, decide, slowed_or_failed
 from tests.results.evidence import CART, EXAMPLES, WEB, evidence, pending, route, workload
 from tools.docs import results as manual
 

@@ -13,8 +13,8 @@ from simian_army.core.events.event import AuditEvent, Phase
 from simian_army.features.gameday.report import read_report
 from simian_army.report import web_page
 from simian_army.report.formats import Format, render
-from simian_army.results import view as view_module
-from simian_army.results.view import RunStage, label_of_outcome
+from simian_army.results.runs import view as view_module
+from simian_army.results.runs.view import RunStage, label_of_outcome
 from tests.results.replay import (
     NAMES,
     RECORDINGS,

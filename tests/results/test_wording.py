@@ -12,10 +12,10 @@ from simian_army.core.events.payloads.runs import DeniedRow, SummaryData
 from simian_army.core.model.entities import Decision
 from simian_army.core.model.reasons import Code, Reason
 from simian_army.features.gameday.objects.messages import step_message
-from simian_army.results.game_days import halted_scopes, was_halted
-from simian_army.results.model import REFUSED
-from simian_army.results.record import RunRecord, read_record
-from simian_army.results.runs import run_result
+from simian_army.results.base.result import REFUSED
+from simian_army.results.base.run_record import RunRecord, read_record
+from simian_army.results.runs.game_days import halted_scopes, was_halted
+from simian_army.results.runs.run_results import run_result
 
 NOON = datetime(2026, 3, 4, 12, tzinfo=UTC)
 MISLEADING = ["reworded", "its time is over", "the steady state is broken: slow", "halted by ann: incident 7"]

@@ -13,7 +13,7 @@ from simian_army.app.agent import build_agent
 from simian_army.app.build import App
 from simian_army.app.context import read_config
 from simian_army.app.monitoring import start_monitoring
-from simian_army.results.runs import result_of
+from simian_army.results.runs.run_results import result_of
 from tests.monitoring.notifications.receiver import Receiver
 from tests.stories.shop import Shop, events, monkey, skip_time
 

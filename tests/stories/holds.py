@@ -11,7 +11,7 @@ from simian_army.core.events.event import HeldFault, Phase
 from simian_army.core.events.payloads.faults import IntentData
 from simian_army.engine.active_faults import ActiveFaults
 from simian_army.measuring import sampling
-from simian_army.results.measurements import measurement_of
+from simian_army.results.base.measurements import measurement_of
 
 
 def end_holds(

@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 from simian_army.features.summaries.build import summary_publisher
-from simian_army.results.namespace_summary import NamespaceSummary, WorkloadSummary, decode_summary
+from simian_army.results.fleet.namespace_summary import NamespaceSummary, WorkloadSummary, decode_summary
 from tests.stories.shop import Shop
 
 SUMMARIES = "observe: {summaries: true}"

@@ -20,9 +20,9 @@ from simian_army.core.evidence.retests import Retest
 from simian_army.core.model.entities import Fault
 from simian_army.core.model.owner_retests import RETEST
 from simian_army.core.model.targets import owners_of
-from simian_army.results.failures import read_analyses, read_failures
-from simian_army.results.retest_requests import read_requested_retest
-from simian_army.results.retest_status import RetestStatus
+from simian_army.results.explain.retest_status import RetestStatus
+from simian_army.results.fleet.retest_requests import read_requested_retest
+from simian_army.results.runs.failures import read_analyses, read_failures
 from tests.stories.failures import find_targets
 from tests.stories.shop import Shop, events, finish, skip_time
 from tools.cluster.waiting import BUSY

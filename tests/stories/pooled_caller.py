@@ -22,8 +22,8 @@ from simian_army.faults.kubernetes.common.pods import is_ready
 from simian_army.faults.kubernetes.latency import service_latency
 from simian_army.measuring import run_measurements, sampling
 from simian_army.platforms.kubernetes.platform import Kubernetes
-from simian_army.results.record import read_record
-from simian_army.results.runs import run_result
+from simian_army.results.base.run_record import read_record
+from simian_army.results.runs.run_results import run_result
 from simian_army.safety.probes import traffic
 from simian_army.sidecar.proxy_pod.messages import DELAY_UNTIL, ENDING, ProxyStatus
 from tests.stories.shop import OPT_IN, Shop, denials, events, monkey, result, run_monkey, skip_time, workload

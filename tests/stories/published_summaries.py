@@ -9,7 +9,7 @@ from simian_army.core.events.event import Phase, Run
 from simian_army.core.events.payloads.results import ResilienceData
 from simian_army.core.model.resilience.dependency_facts import Cell, DependencyFacts, RouteFacts
 from simian_army.core.model.resilience.model import ResilienceReport, ResilienceTest, Weakness
-from simian_army.results.coverage import MAX_AGE
+from simian_army.results.fleet.coverage import MAX_AGE
 from simian_army.results.resilience.published import ANNOTATION, write_summary
 from tests.stories.shop import Shop, workload
 

@@ -42,7 +42,7 @@ from simian_army.embedded.kube.request import Request
 from simian_army.embedded.kube.server import KubeServer
 from simian_army.engine.model import FiredRun
 from simian_army.recovery.watchdog.service import WatchdogService
-from simian_army.results.model import EXIT_CODES
+from simian_army.results.base.result import EXIT_CODES
 from tests.engine.fakes import FakeWatchdog
 from tests.threads import idle
 from tools.cluster.waiting import BUSY, until

@@ -23,8 +23,8 @@ from simian_army.features.gameday.control import OrderRequest, give_order, offer
 from simian_army.features.gameday.leader import DayOptions
 from simian_army.features.gameday.log import GameDayLog
 from simian_army.features.gameday.start import lead_day
-from simian_army.results.game_day_progress import FOR_PERSON, GameDayProgress
-from simian_army.results.model import Result
+from simian_army.results.base.result import Result
+from simian_army.results.runs.game_day_progress import FOR_PERSON, GameDayProgress
 from tests.stories.game_days import write_steps
 from tests.stories.shop import Shop
 from tools.cluster.waiting import BUSY, until

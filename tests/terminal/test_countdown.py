@@ -10,7 +10,7 @@ from zoneinfo import ZoneInfo
 import pytest
 
 from simian_army.core.util.log import warn
-from simian_army.results.running import Wait
+from simian_army.results.runs.current_waits import Wait
 from simian_army.terminal import output
 from simian_army.terminal.countdown import Countdown
 from simian_army.testing.fakes import FakeClock

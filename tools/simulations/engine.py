@@ -14,7 +14,7 @@ from simian_army.core.plugins.protocols import FaultKind
 from simian_army.core.util.clock import Clock
 from simian_army.engine.context import EngineContext
 from simian_army.engine.due_after import DueAfter, OptInHistory
-from simian_army.results.ramp_up import StageTracker
+from simian_army.results.fleet.ramp_up import StageTracker
 
 
 @dataclass

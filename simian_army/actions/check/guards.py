@@ -16,7 +16,7 @@ from simian_army.engine.check import scene_of
 from simian_army.engine.context import EngineContext
 from simian_army.engine.decisions.guards import MissingGuard, ThirdPartyGuard
 from simian_army.engine.model import Candidates, Neighbours
-from simian_army.results.measurements import JUDGE
+from simian_army.results.base.measurements import JUDGE
 from simian_army.safety.blackout import BlackoutGuard
 from simian_army.safety.probes.cloudwatch import CloudWatchMetricProbe
 from simian_army.safety.probes_guard import ProbesGuard

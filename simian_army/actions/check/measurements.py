@@ -35,8 +35,8 @@ from simian_army.platforms.kubernetes.service_address import (
     annotated_path,
     is_path,
 )
-from simian_army.results.phrases import short_names
-from simian_army.results.real_work_notes import NO_INGRESSES, SEVERAL_CLUSTERS
+from simian_army.results.base.phrases import short_names
+from simian_army.results.verdict.real_work_notes import NO_INGRESSES, SEVERAL_CLUSTERS
 from simian_army.safety.probes.callers import routes_of
 from simian_army.safety.probes.traffic import reachable
 from simian_army.safety.protected import protection

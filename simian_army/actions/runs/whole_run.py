@@ -22,7 +22,7 @@ from simian_army.core.events.ledger_outage import LedgerOutage, ledger_gone
 from simian_army.core.events.payloads.fleet import RequestData
 from simian_army.core.util.errors import LedgerError, PlatformError
 from simian_army.core.util.threads import PeriodicTask
-from simian_army.results.record import RunRecord, read_record
+from simian_army.results.base.run_record import RunRecord, read_record
 
 
 class WholeRun(Struct):

@@ -12,7 +12,7 @@ from starlette.responses import Response
 from starlette.routing import Route
 
 from simian_army.agent.web.server import json_response, require_token
-from simian_army.results.readiness import Readiness
+from simian_army.results.fleet.readiness import Readiness
 
 AT_ONCE = 4
 """The maximum number of requests that read the ledger concurrently."""

@@ -11,7 +11,7 @@ from simian_army.core.util.errors import LedgerError, SimianError
 from simian_army.core.util.threads import in_background
 from simian_army.core.util.values import replace
 from simian_army.ledger.ledger import SqlLedger
-from simian_army.results.readiness import Readiness, read_weak_workloads
+from simian_army.results.fleet.readiness import Readiness, read_weak_workloads
 from simian_army.results.resilience.history import WorkloadTests
 
 PATIENCE = 5.0

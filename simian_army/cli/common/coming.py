@@ -18,8 +18,8 @@ from simian_army.app.monkeys import next_runs
 from simian_army.core.util.grouping import group_by
 from simian_army.core.util.text import join_first
 from simian_army.core.util.values import Value
-from simian_army.results.fleet_summary import FleetSummary
-from simian_army.results.game_day_progress import FOR_RESUME, FOR_TIME
+from simian_army.results.fleet.fleet_summary import FleetSummary
+from simian_army.results.runs.game_day_progress import FOR_RESUME, FOR_TIME
 from simian_army.terminal import output
 
 if TYPE_CHECKING:

@@ -11,7 +11,7 @@ from simian_army.core.model.entities import Decision
 from simian_army.core.util.printed_commands import simian
 from simian_army.engine.screen import OPT_IN
 from simian_army.forecast.selection_checks import PaceCheck
-from simian_army.results.phrases import short_names, workload_names
+from simian_army.results.base.phrases import short_names, workload_names
 from simian_army.safety.recovery import RecoveryGuard
 from simian_army.terminal import output
 

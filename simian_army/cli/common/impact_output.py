@@ -4,7 +4,7 @@ from __future__ import annotations
 
 from simian_army.core.util.text import printable
 from simian_army.report import dependency_impact as text
-from simian_army.results.dependency_impact import Impact
+from simian_army.results.fleet.dependency_impact import Impact
 from simian_army.results.resilience.self_reports import CAVEAT
 from simian_army.terminal import output
 

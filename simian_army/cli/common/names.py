@@ -5,7 +5,7 @@ from __future__ import annotations
 import re
 
 from simian_army.core.util.printed_commands import SHELL_COMMANDS
-from simian_army.results.phrases import workload_names
+from simian_army.results.base.phrases import workload_names
 
 _WORKLOAD = re.compile(r"(?<![\w/:.-])[a-z0-9-]+/[A-Z][A-Za-z]+/[\w.-]*\w")
 _COMMAND = re.compile(rf"`[^`]*`|\b(?:{'|'.join(SHELL_COMMANDS)}) .*")

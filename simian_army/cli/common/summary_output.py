@@ -13,10 +13,10 @@ from simian_army.core.util.printed_commands import simian
 from simian_army.core.util.text import join_first, tally
 from simian_army.core.util.times import TimeForm, fleet_zone, format_time
 from simian_army.core.util.values import replace
-from simian_army.results.denials import brief_denial_text
-from simian_army.results.explanation import Explanation
-from simian_army.results.fleet_summary import ALARMING, FailureRow, FleetSummary, Hold
-from simian_army.results.model import REFUSED
+from simian_army.results.base.explanation import Explanation
+from simian_army.results.base.result import REFUSED
+from simian_army.results.explain.denials import brief_denial_text
+from simian_army.results.fleet.fleet_summary import ALARMING, FailureRow, FleetSummary, Hold
 from simian_army.terminal import output
 from simian_army.terminal.output import MAX_ROWS, TITLE_WIDTH, section
 from simian_army.terminal.result import LastRun, print_explanation

@@ -148,7 +148,7 @@ def _to_annotate(cluster: Cluster, command: FleetCommand) -> str:
     is_analysis = command.name == "analyse" and not (values.get("done") or values.get("route"))
     if not (is_analysis or (command.name == "inject" and values.get("retest"))):
         return ""
-    from simian_army.results.owner_annotations import annotate_command  # its imports would slow down a halt
+    from simian_army.results.explain.owner_annotations import annotate_command  # its imports would slow down a halt
 
     *place, name = str(values.get("workload" if values.get("retest") else "target") or "NAME").split("/")
     namespace = place[0] if place else "NAMESPACE"

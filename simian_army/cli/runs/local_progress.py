@@ -13,7 +13,7 @@ from simian_army.cli.runs.run_options import RunOptions
 from simian_army.core.events.event import ENDS, AuditEvent, Phase
 from simian_army.core.plugins.protocols import ConfiguredMonkey
 from simian_army.features.resilience.cli.monkey_tests import ActivityPrinter, is_routine_test_event
-from simian_army.results.view import view_ended_run, view_run
+from simian_army.results.runs.view import view_ended_run, view_run
 from simian_army.terminal import output
 from simian_army.terminal.events import print_event, print_measuring_gap
 from simian_army.terminal.runs import print_events, print_run

@@ -17,11 +17,11 @@ from simian_army.core.model.entities import Target
 from simian_army.core.plugins.protocols import ConfiguredMonkey
 from simian_army.core.util.errors import LedgerError
 from simian_army.core.util.threads import stop_on_signals
-from simian_army.results.view import view_ended_run
+from simian_army.results.runs.view import view_ended_run
 from simian_army.terminal import output
 
 if TYPE_CHECKING:
-    from simian_army.results.model import Result
+    from simian_army.results.base.result import Result
 
 
 def run_here(fleet: Fleet, monkey: ConfiguredMonkey, options: RunOptions) -> Result:

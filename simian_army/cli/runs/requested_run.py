@@ -23,10 +23,10 @@ from simian_army.core.util.errors import AgentGone, LedgerGone, Refused
 from simian_army.core.util.printed_commands import simian
 from simian_army.core.util.values import replace
 from simian_army.features.resilience.cli.monkey_tests import ActivityPrinter, is_routine_test_event, print_test_results
-from simian_army.results.denials import without_reasons
-from simian_army.results.model import Result, result, with_left
-from simian_army.results.record import RunRecord, detail_of
-from simian_army.results.view import RunView, view_run
+from simian_army.results.base.result import Result, result, with_left
+from simian_army.results.base.run_record import RunRecord, detail_of
+from simian_army.results.explain.denials import without_reasons
+from simian_army.results.runs.view import RunView, view_run
 from simian_army.terminal import output
 from simian_army.terminal.countdown import Countdown
 from simian_army.terminal.events import print_event, print_waiver_offer

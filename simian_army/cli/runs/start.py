@@ -20,7 +20,7 @@ from simian_army.engine.confinement import search_around
 from simian_army.terminal import output
 
 if TYPE_CHECKING:
-    from simian_army.results.model import Result
+    from simian_army.results.base.result import Result
 
 
 def start_run(context: Context, options: RunOptions, *, dry_run: bool) -> Result:

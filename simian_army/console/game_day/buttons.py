@@ -26,8 +26,8 @@ from simian_army.features.gameday.control import OrderRequest, give_order
 from simian_army.features.gameday.leader import DayOptions
 from simian_army.features.gameday.log import AlreadyLed, GameDayLog
 from simian_army.features.gameday.start import lead_day
-from simian_army.results.game_day_progress import ORDERS, PAUSE, STOP, GameDayProgress, order_text, read_progress
-from simian_army.results.model import Result
+from simian_army.results.base.result import Result
+from simian_army.results.runs.game_day_progress import ORDERS, PAUSE, STOP, GameDayProgress, order_text, read_progress
 
 ALWAYS_ALLOWED = (PAUSE, STOP)
 """The game day commands that users may send even if the `console.start` setting forbids starting faults."""

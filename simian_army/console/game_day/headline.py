@@ -12,9 +12,16 @@ from simian_army.core.events.payloads.game_days import NoteData
 from simian_army.core.util.values import Value, replace
 from simian_army.features.gameday.control import ending_step, state_text
 from simian_army.report.model import STATUS_OF_KIND
-from simian_army.results.game_day_progress import FOR_PERSON, FOR_TIME, NOTED, GameDayProgress, StepProgress, Waiting
-from simian_army.results.model import Result, sentence
-from simian_army.results.running import HELD
+from simian_army.results.base.result import Result, sentence
+from simian_army.results.runs.current_waits import HELD
+from simian_army.results.runs.game_day_progress import (
+    FOR_PERSON,
+    FOR_TIME,
+    NOTED,
+    GameDayProgress,
+    StepProgress,
+    Waiting,
+)
 
 # The CSS classes for a game day or step that has no result yet.
 #

@@ -18,9 +18,9 @@ from simian_army.report.charts import Axis, Scale, drawing, limits_in_sight, num
 from simian_army.report.model import MeasuredProbe
 from simian_army.report.runs import read_probes
 from simian_army.report.words import result_parts, samples_of
-from simian_army.results.measurements import Sample
-from simian_army.results.model import sentence
-from simian_army.results.phrases import monkey_text
+from simian_army.results.base.measurements import Sample
+from simian_army.results.base.phrases import monkey_text
+from simian_army.results.base.result import sentence
 
 
 class Plot(Value):

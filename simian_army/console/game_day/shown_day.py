@@ -12,9 +12,9 @@ from simian_army.core.util.values import Value, replace
 from simian_army.features.gameday.log import GameDayLog
 from simian_army.report.model import InjectedFault
 from simian_army.report.runs import read_section
-from simian_army.results.game_day_progress import GameDayProgress
-from simian_army.results.view import RunView, view_ended_run
-from simian_army.results.view_reader import RunViews
+from simian_army.results.runs.game_day_progress import GameDayProgress
+from simian_army.results.runs.view import RunView, view_ended_run
+from simian_army.results.runs.view_reader import RunViews
 
 
 class ShownDay(Value):

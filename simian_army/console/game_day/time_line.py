@@ -22,9 +22,9 @@ from simian_army.core.util.values import Value
 from simian_army.report.charts import HEIGHT, Axis, axis_around, box, drawing, fault_bars
 from simian_army.report.model import InjectedFault
 from simian_army.report.words import element
-from simian_army.results.game_day_progress import DAY_ENDED, FOR_TIME, STEP_STARTED, WAITS, StepProgress
-from simian_army.results.model import REFUSED, sentence
-from simian_army.results.view import RunStage
+from simian_army.results.base.result import REFUSED, sentence
+from simian_army.results.runs.game_day_progress import DAY_ENDED, FOR_TIME, STEP_STARTED, WAITS, StepProgress
+from simian_army.results.runs.view import RunStage
 
 # The kinds of timeline segment, which are also their CSS classes.
 #

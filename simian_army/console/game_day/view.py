@@ -21,7 +21,7 @@ from simian_army.core.events.payloads.game_days import DayStartData
 from simian_army.core.util.values import Value
 from simian_army.features.gameday.control import offers
 from simian_army.measuring.sampling import SAVE_EVERY
-from simian_army.results.game_day_progress import (
+from simian_army.results.runs.game_day_progress import (
     DAY_STARTED,
     FOR_RESUME,
     ORDERED,

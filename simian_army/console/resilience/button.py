@@ -14,9 +14,9 @@ from simian_army.core.util.text import quoted
 from simian_army.core.util.threads import in_background
 from simian_army.features.resilience.actions.publish import publish_summary
 from simian_army.features.resilience.actions.workload import WorkloadTest
-from simian_army.results.model import Result
-from simian_army.results.record import RunRecord
-from simian_army.results.view import view_ended_run
+from simian_army.results.base.result import Result
+from simian_army.results.base.run_record import RunRecord
+from simian_army.results.runs.view import view_ended_run
 
 PATIENCE = 10.0
 """Seconds that the button waits for the guards' decision. After that, only the workload's page shows it."""

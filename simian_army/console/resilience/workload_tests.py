@@ -20,10 +20,10 @@ from simian_army.features.resilience.report.content import (
     show_weakness,
     without_repeats,
 )
-from simian_army.results import coverage
-from simian_army.results.coverage import TESTS, WorkloadCoverage
+from simian_army.results.fleet import coverage
+from simian_army.results.fleet.coverage import TESTS, WorkloadCoverage
 from simian_army.results.resilience.history import PastTest
-from simian_army.results.view import view_ended_run
+from simian_army.results.runs.view import view_ended_run
 
 type Plots = Callable[[str, str], tuple[Plot, ...]]
 

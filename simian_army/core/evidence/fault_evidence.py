@@ -1,6 +1,6 @@
 """The evidence from one fault, and each workload's result. The ledger stores both, so rename nothing.
 
-These types hold facts only. ``results/verdict.py`` decides what they mean.
+These types hold facts only. ``results/verdict/rules.py`` decides what they mean.
 """
 
 from __future__ import annotations

@@ -20,7 +20,7 @@ type Sign = Literal[
     "measured",
     "retest",
 ]
-"""A sign that a workload felt a fault. ``results/verdict.py`` defines each sign."""
+"""A sign that a workload felt a fault. ``results/verdict/rules.py`` defines each sign."""
 
 EffectSource = Literal["observation", "injection", "injectors", "redirection", "restarts"]
 """The sign that a fault's effect has begun. With ``restarts``, the delay begins once the callers were restarted."""
@@ -43,7 +43,7 @@ class PassCriteria(PublicValue, omit_defaults=True):
     - ``allowance``: for a fault that stops a pod without warning, the seconds after its effect in which requests may
       fail.
     - ``cut_port``: the port from which the target pod is cut off. Test requests then go to that pod and to a sibling,
-      and ``results/outbound.py`` judges them.
+      and ``results/verdict/outbound.py`` judges them.
     """
 
     target: tuple[Sign, ...] = ()

@@ -29,7 +29,7 @@ class LastChange(StrEnum):
 
 
 class RestartProblem(Value):
-    """A problem that stopped a round of restarts. ``results/verdict.py`` decides what it means.
+    """A problem that stopped a round of restarts. ``results/verdict/rules.py`` decides what it means.
 
     - ``caller``: the workload, such as ``shop/Deployment/cart``, or the name of an HTTP probe.
     - ``is_cured``: the problem began while the Service was redirected, and was gone after it had been restored.

@@ -26,12 +26,12 @@ from simian_army.core.util.errors import PlatformError
 from simian_army.core.util.values import replace
 from simian_army.engine.conformity.pod_monkeys import ReplicaBudget, commands_for, find_pod_monkeys, is_opted_in, pod_of
 from simian_army.engine.context import CheckContext
-from simian_army.results.failures import FailureLog, OpenFailure
-from simian_army.results.measurements import conclusion_of
-from simian_army.results.outcomes import OUTCOMES, workload_results
-from simian_army.results.real_work import lossy_services, measured_services
-from simian_army.results.requests import RequestTotals, requests_to
+from simian_army.results.base.measurements import conclusion_of
+from simian_army.results.base.sent_requests import RequestTotals, requests_to
+from simian_army.results.explain.outcomes import OUTCOMES, workload_results
 from simian_army.results.resilience.history import read_tests
+from simian_army.results.runs.failures import FailureLog, OpenFailure
+from simian_army.results.verdict.real_work import lossy_services, measured_services
 
 DAY = timedelta(days=1)
 

@@ -18,8 +18,8 @@ from simian_army.engine.context import EngineContext
 from simian_army.engine.evidence.diagnosis import MAX_PODS, TIME_LIMIT
 from simian_army.engine.evidence.findings import CloudEvidence, EndedFault, Findings
 from simian_army.engine.evidence.tracked_fault import Signals, TrackedFault
-from simian_army.results.cloud_causes import describe_stop
-from simian_army.results.record import read_record
+from simian_army.results.base.run_record import read_record
+from simian_army.results.explain.cloud_causes import describe_stop
 
 NEW_TASK_WATCH = 30.0
 """Seconds after the recovery for which a new ECS task without any health check must stay up.

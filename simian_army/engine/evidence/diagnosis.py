@@ -1,4 +1,4 @@
-"""Record the problems of a failed workload's pods before they vanish. ``results/causes.py`` interprets them."""
+"""Record the problems of a failed workload's pods before they vanish. ``results/explain/causes.py`` interprets them."""
 
 from __future__ import annotations
 

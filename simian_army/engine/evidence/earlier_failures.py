@@ -19,7 +19,8 @@ from simian_army.core.util.errors import LedgerError
 from simian_army.core.util.log import warn
 from simian_army.core.util.values import replace
 from simian_army.measuring.run_measurements import MeasureContext
-from simian_army.results.failures import (
+from simian_army.results.explain.outcomes import outcome_kind, workload_results
+from simian_army.results.runs.failures import (
     FailureLog,
     OpenFailure,
     dependency_of,
@@ -27,8 +28,7 @@ from simian_army.results.failures import (
     read_broken_probes,
     without_revised,
 )
-from simian_army.results.outcomes import outcome_kind, workload_results
-from simian_army.results.retests import FaultExperiment, describe_shortfall
+from simian_army.results.verdict.retests import FaultExperiment, describe_shortfall
 
 
 def with_earlier_failures(

@@ -22,7 +22,7 @@ from simian_army.engine.evidence.pod_watch import GroupsHealth
 from simian_army.engine.evidence.tracked_fault import RecoveringFault, Signals, TrackedFault
 from simian_army.engine.open_fault import HealthReads, OpenFault
 from simian_army.measuring.run_measurements import MeasureContext, seconds_to_recover
-from simian_army.results.record import HARM, detail_of, doubt
+from simian_army.results.base.run_record import HARM, detail_of, doubt
 
 CHECK_EVERY = (1.0, 10.0)
 """The minimum and maximum interval between health checks of a recovering group, in seconds.

@@ -18,7 +18,7 @@ from simian_army.core.util.values import Value, replace
 from simian_army.engine.evidence.pod_exits import Exit, Injection, find_exits, left_unseen, run_length
 from simian_army.engine.evidence.pod_history import PodHistory, WorkloadHistory
 from simian_army.engine.evidence.pod_signs import Period, crash_after_start
-from simian_army.results.pods import describe_crash
+from simian_army.results.explain.pod_notes import describe_crash
 
 JUST_RECOVERED = timedelta(seconds=30)
 """A pod that turned ready this recently may be why a recovery was late. Health checks are up to 10 s apart."""

@@ -47,8 +47,8 @@ from simian_army.engine.evidence.shared_failures import Suspect
 from simian_army.engine.evidence.tracked_fault import Signals, TrackedFault
 from simian_army.engine.evidence.watched_fault import WatchedFault
 from simian_army.measuring.run_measurements import MeasureContext, seconds_to_recover
-from simian_army.results.causes import describe_obstacle
-from simian_army.results.pods import NAMED, crash_reason, describe_preemption, named_pods
+from simian_army.results.explain.causes import describe_obstacle
+from simian_army.results.explain.pod_notes import NAMED, crash_reason, describe_preemption, named_pods
 
 MAX_WAIT = timedelta(seconds=60)
 """How long an evicted pod may take to terminate before the outcome is recorded: twice the default grace period."""

@@ -32,9 +32,9 @@ from simian_army.engine.evidence.findings import EndedFault, Findings, Key, Real
 from simian_army.engine.evidence.tracked_fault import Signals, TrackedFault
 from simian_army.measuring.stored_timelines import read_timeline
 from simian_army.measuring.timeline import CLOCK_SKEW, FaultTimeline
-from simian_army.results.real_work import failing_services
-from simian_army.results.real_work_notes import describe_counts, describe_wait
-from simian_army.results.waits import groups_in
+from simian_army.results.fleet.release_blockers import groups_in
+from simian_army.results.verdict.real_work import failing_services
+from simian_army.results.verdict.real_work_notes import describe_counts, describe_wait
 
 FIRST_READS = 10.0
 """The seconds for finding a fault's Services and reading each one once, however many there are.

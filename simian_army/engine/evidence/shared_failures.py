@@ -25,7 +25,7 @@ from simian_army.core.util.values import Value, replace
 from simian_army.engine.evidence.findings import Key
 from simian_army.engine.evidence.tracked_fault import NoticedFailure, TrackedFault
 from simian_army.measuring.run_measurements import MeasureContext
-from simian_army.results.outcomes import read_outcome, revise
+from simian_army.results.explain.outcomes import read_outcome, revise
 
 SUSPECTED = Reason(Code.SHARED_FAILURE, "either this run or another one may have caused a failure")
 

@@ -25,9 +25,9 @@ from simian_army.engine.evidence.shared_failures import SharedFailures
 from simian_army.engine.evidence.tracked_fault import TrackedFault
 from simian_army.engine.extension import Collected
 from simian_army.measuring.run_measurements import MeasureContext, Measured
-from simian_army.results.outcomes import fault_id, outcome_data, outcome_key
-from simian_army.results.real_work import with_readiness
-from simian_army.results.verdict import decide, failed_on_requests, waited_too_long
+from simian_army.results.explain.outcomes import fault_id, outcome_data, outcome_key
+from simian_army.results.verdict.real_work import with_readiness
+from simian_army.results.verdict.rules import decide, failed_on_requests, waited_too_long
 
 
 class Verdicts(Value):

@@ -44,7 +44,7 @@ from simian_army.engine.evidence.pod_signs import (
     times_unready,
     unschedulable_at_end,
 )
-from simian_army.results.pods import NAMED, describe_crash
+from simian_army.results.explain.pod_notes import NAMED, describe_crash
 
 MAX_CHANGES = 10
 """The most replacements, changes of role labels, and losses of readiness that an outcome stores for one workload."""

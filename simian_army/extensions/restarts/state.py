@@ -20,7 +20,7 @@ from simian_army.engine.context import EngineContext
 from simian_army.engine.open_fault import FAULT_ENDED, OpenFault, TwoStepRevert
 from simian_army.measuring.outages import WINDOW
 from simian_army.measuring.request_stream import RequestStream
-from simian_army.results.record import HARM
+from simian_army.results.base.run_record import HARM
 
 RESTART_AFTER = frozenset(
     {

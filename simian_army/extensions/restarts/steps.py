@@ -39,7 +39,7 @@ from simian_army.extensions.restarts.measurable import opt_in_denial
 from simian_army.extensions.restarts.plan import RestartPlan, describe_error, guards_for_restarts
 from simian_army.extensions.restarts.state import RestartState
 from simian_army.extensions.restarts.workload import WorkloadRestart
-from simian_army.results.record import HARM
+from simian_army.results.base.run_record import HARM
 
 RESERVE = 30.0
 """The seconds of each time limit in which no eviction starts, which leaves time for the last batch and the baseline."""

@@ -1,4 +1,4 @@
-"""Read a step's probe that must turn unhealthy during its fault. ``results/alerts.py`` judges the reads."""
+"""Read a step's probe that must turn unhealthy during its fault. ``results/runs/alerts.py`` judges the reads."""
 
 from __future__ import annotations
 
@@ -9,8 +9,8 @@ from msgspec import Struct, field
 from simian_army.core.util.clock import Clock
 from simian_army.core.util.values import replace
 from simian_army.measuring import sampling
-from simian_army.results.alerts import ExpectedAlert
-from simian_army.results.measurements import Answer, Measure
+from simian_army.results.base.measurements import Answer, Measure
+from simian_army.results.runs.alerts import ExpectedAlert
 
 
 class AlertWatch(Struct):

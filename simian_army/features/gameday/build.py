@@ -31,9 +31,9 @@ from simian_army.features.gameday.running_steps import AlertWatches, SteadyState
 from simian_army.measuring.sampling import SteadyStateRecord
 from simian_army.platforms.kubernetes.callers import CallerSearch
 from simian_army.platforms.kubernetes.pod_feeds import PodFeeds
-from simian_army.results.alerts import ExpectedAlert
-from simian_army.results.measurements import Measure
-from simian_army.results.record import FaultRecord
+from simian_army.results.base.measurements import Measure
+from simian_army.results.base.run_record import FaultRecord
+from simian_army.results.runs.alerts import ExpectedAlert
 from simian_army.safety.probes.runner import ProbeRunner
 
 if TYPE_CHECKING:

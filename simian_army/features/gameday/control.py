@@ -12,7 +12,7 @@ from simian_army.core.util.errors import Refused
 from simian_army.core.util.text import one_line
 from simian_army.core.util.values import Value
 from simian_army.features.gameday.log import GameDayLog
-from simian_army.results.game_day_progress import (
+from simian_army.results.runs.game_day_progress import (
     FOR_RESUME,
     FOR_TIME,
     GO_ON,
@@ -25,7 +25,7 @@ from simian_army.results.game_day_progress import (
     Order,
     Waiting,
 )
-from simian_army.results.game_days import DONE, HALTED, SKIPPED, STOPPED
+from simian_army.results.runs.game_days import DONE, HALTED, SKIPPED, STOPPED
 
 LONGEST_REASON = 500  # characters
 

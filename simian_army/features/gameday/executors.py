@@ -31,7 +31,7 @@ from simian_army.engine.find import find_candidates
 from simian_army.engine.hold import FaultHolder
 from simian_army.features.gameday.log import GameDayLog
 from simian_army.features.gameday.rehearsal import Rehearsal
-from simian_army.results.game_day_progress import GameDayProgress
+from simian_army.results.runs.game_day_progress import GameDayProgress
 
 LONGEST_WAIT = 60.0  # seconds to wait for reverts, and for the agent to inject a step's faults
 

@@ -11,9 +11,9 @@ from simian_army.core.events.event import AuditEvent, Phase
 from simian_army.core.events.payloads.game_days import GameDayData, PlannedStep
 from simian_army.core.util.text import span
 from simian_army.features.gameday.log import GameDayLog
-from simian_army.results.game_day_progress import FOR_TIME, STEP_STARTED, GameDayProgress
-from simian_army.results.running import Wait
-from simian_army.results.view import view_run
+from simian_army.results.runs.current_waits import Wait
+from simian_army.results.runs.game_day_progress import FOR_TIME, STEP_STARTED, GameDayProgress
+from simian_army.results.runs.view import view_run
 
 
 class Follower(Struct):

@@ -12,9 +12,9 @@ from simian_army.core.events.backends import Ledger
 from simian_army.core.events.event import Phase
 from simian_army.core.events.payloads.fleet import HaltData
 from simian_army.core.model.entities import Halt
-from simian_army.results.authors import author_of
-from simian_army.results.game_day_progress import GameDayProgress
-from simian_army.results.game_days import HALTED
+from simian_army.results.base.authors import author_of
+from simian_army.results.runs.game_day_progress import GameDayProgress
+from simian_army.results.runs.game_days import HALTED
 
 
 class HaltHistory(Struct):

@@ -5,13 +5,13 @@ from __future__ import annotations
 from datetime import datetime
 from typing import Any
 
-from simian_army.results.denials import refusals
-from simian_army.results.faults import fault_result
-from simian_army.results.game_day_progress import GameDayProgress, StepProgress
-from simian_army.results.game_days import SKIPPED
-from simian_army.results.record import FaultRecord
-from simian_army.results.view import RunStage
-from simian_army.results.view_reader import RunViews
+from simian_army.results.base.run_record import FaultRecord
+from simian_army.results.explain.denials import refusals
+from simian_army.results.explain.fault_results import fault_result
+from simian_army.results.runs.game_day_progress import GameDayProgress, StepProgress
+from simian_army.results.runs.game_days import SKIPPED
+from simian_army.results.runs.view import RunStage
+from simian_army.results.runs.view_reader import RunViews
 
 NOT_STARTED = "not begun"
 SHOWN = 10

@@ -37,8 +37,8 @@ from simian_army.features.gameday.running_steps import (
     StepExecutor,
 )
 from simian_army.features.gameday.waits import DEFAULT_PATIENCE
-from simian_army.results.game_day_progress import GameDayProgress, read_progress
-from simian_army.results.model import Result, with_left
+from simian_army.results.base.result import Result, with_left
+from simian_army.results.runs.game_day_progress import GameDayProgress, read_progress
 
 STARTING = 120.0
 """Seconds to wait while another process is starting the same game day."""

@@ -37,7 +37,8 @@ from simian_army.core.evidence.fault_evidence import Release
 from simian_army.core.model.reasons import Code, Reason
 from simian_army.core.util.errors import AlreadyThere, SimianError
 from simian_army.core.util.values import Value
-from simian_army.results.game_day_progress import (
+from simian_army.results.explain.outcomes import later_harm_event
+from simian_army.results.runs.game_day_progress import (
     ALL_INJECTED,
     DAY_ENDED,
     DAY_STARTED,
@@ -49,7 +50,6 @@ from simian_army.results.game_day_progress import (
     read_progress,
     replay_day,
 )
-from simian_army.results.outcomes import later_harm_event
 
 
 class AlreadyLed(SimianError):

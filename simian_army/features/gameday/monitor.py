@@ -21,9 +21,9 @@ from simian_army.measuring import sampling
 from simian_army.measuring.sampling import SteadyStateRecord
 from simian_army.measuring.stored_timelines import find_milestones, read_timeline
 from simian_army.measuring.timeline import SETTLES_WITHIN, FaultTimeline
-from simian_army.results.measurements import Answer, Conclusion
-from simian_army.results.outcomes import fault_id
-from simian_army.results.runs import steady_state_result
+from simian_army.results.base.measurements import Answer, Conclusion
+from simian_army.results.explain.outcomes import fault_id
+from simian_army.results.runs.run_results import steady_state_result
 
 
 class SteadyStateMonitor(Struct):

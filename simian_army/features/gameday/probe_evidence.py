@@ -12,8 +12,8 @@ from simian_army.core.util.errors import AlreadyThere
 from simian_army.core.util.values import replace
 from simian_army.features.gameday.log import GameDayLog
 from simian_army.features.gameday.monitor import SteadyStateMonitor
-from simian_army.results.outcomes import fault_id, revise
-from simian_army.results.record import FaultRecord
+from simian_army.results.base.run_record import FaultRecord
+from simian_army.results.explain.outcomes import fault_id, revise
 
 
 def revise_outcomes(log: GameDayLog, faults: Sequence[FaultRecord], monitors: Sequence[SteadyStateMonitor]) -> None:

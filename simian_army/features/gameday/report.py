@@ -25,8 +25,9 @@ from simian_army.report.runs import (
     report_run,
     with_result,
 )
-from simian_army.results.explanation import Explanation
-from simian_army.results.game_day_progress import (
+from simian_army.results.base.explanation import Explanation
+from simian_army.results.base.result import ANY, INJECTED, REFUSED, Result, sentence
+from simian_army.results.runs.game_day_progress import (
     FOR_PERSON,
     ORDERED,
     REPEAT,
@@ -36,10 +37,9 @@ from simian_army.results.game_day_progress import (
     order_of,
     order_text,
 )
-from simian_army.results.game_days import DONE, SKIPPED, whole_day_result
-from simian_army.results.model import ANY, INJECTED, REFUSED, Result, sentence
-from simian_army.results.view import RunStage, view_ended_run
-from simian_army.results.view_reader import RunViews
+from simian_army.results.runs.game_days import DONE, SKIPPED, whole_day_result
+from simian_army.results.runs.view import RunStage, view_ended_run
+from simian_army.results.runs.view_reader import RunViews
 
 NOT_STARTED = "The game day ended before this step started."
 

@@ -11,8 +11,9 @@ from simian_army.core.events.payloads.game_days import DayEndData
 from simian_army.core.util.errors import LedgerError
 from simian_army.features.gameday.running_steps import DAY, Ending, RunningSteps, not_reverted
 from simian_army.features.gameday.waits import DEFAULT_PATIENCE, Waiter
-from simian_army.results.game_day_progress import REPEAT, SKIP, GameDayProgress
-from simian_army.results.game_days import (
+from simian_army.results.base.result import REFUSED, STUCK, sentence, worst_qualifier
+from simian_army.results.runs.game_day_progress import REPEAT, SKIP, GameDayProgress
+from simian_army.results.runs.game_days import (
     BROKEN,
     DONE,
     HALTED,
@@ -24,8 +25,7 @@ from simian_army.results.game_days import (
     is_untested,
     stored_result,
 )
-from simian_army.results.model import REFUSED, STUCK, sentence, worst_qualifier
-from simian_army.results.runs import run_result
+from simian_army.results.runs.run_results import run_result
 
 
 class GameDayRunner(Struct):

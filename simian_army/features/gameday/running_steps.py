@@ -28,10 +28,16 @@ from simian_army.features.gameday.log import AlreadyLed, GameDayLog, NewOrder
 from simian_army.features.gameday.monitor import SteadyStateMonitor
 from simian_army.features.gameday.probe_evidence import revise_outcomes, withdraw_passes
 from simian_army.measuring import sampling
-from simian_army.results.alerts import judge_alert
-from simian_army.results.callers import traffic_caveats
-from simian_army.results.game_day_progress import GameDayProgress, StepProgress
-from simian_army.results.game_days import (
+from simian_army.results.base.measurements import Conclusion
+from simian_army.results.base.result import NOT_STARTED, REFUSED, Result, sentence
+from simian_army.results.base.run_record import FaultRecord, RunRecord, broken_steady_state, read_record
+from simian_army.results.base.sent_requests import RequestTotals
+from simian_army.results.explain.caller_notes import traffic_caveats
+from simian_army.results.explain.user_impact import describe_users
+from simian_army.results.runs.alerts import judge_alert
+from simian_army.results.runs.current_waits import current_wait
+from simian_army.results.runs.game_day_progress import GameDayProgress, StepProgress
+from simian_army.results.runs.game_days import (
     BROKEN,
     DONE,
     HALTED,
@@ -44,13 +50,7 @@ from simian_army.results.game_days import (
     was_halted,
     was_stopped_on_purpose,
 )
-from simian_army.results.measurements import Conclusion
-from simian_army.results.model import NOT_STARTED, REFUSED, Result, sentence
-from simian_army.results.record import FaultRecord, RunRecord, broken_steady_state, read_record
-from simian_army.results.requests import RequestTotals
-from simian_army.results.running import current_wait
-from simian_army.results.runs import steady_state_result, with_unsent_requests
-from simian_army.results.user_impact import describe_users
+from simian_army.results.runs.run_results import steady_state_result, with_unsent_requests
 
 POLL_INTERVAL = 0.2  # seconds
 DAY = 0

@@ -27,7 +27,7 @@ from simian_army.features.gameday.executors import AgentExecutor, LocalExecutor
 from simian_army.features.gameday.leader import DayLeader, DayOptions, RunnerDependencies
 from simian_army.features.gameday.log import GameDayLog
 from simian_army.features.gameday.running_steps import StepExecutor
-from simian_army.results.model import Result
+from simian_army.results.base.result import Result
 from simian_army.scheduler.monkeys import Monkeys
 
 

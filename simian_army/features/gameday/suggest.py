@@ -40,7 +40,7 @@ from simian_army.features.gameday.suggested_steps import (
 )
 from simian_army.forecast.why import MonkeyAnswer, WhyReport
 from simian_army.platforms.kubernetes.facts import uses
-from simian_army.results.model import REFUSED
+from simian_army.results.base.result import REFUSED
 from simian_army.safety.budget import BudgetGuard
 from simian_army.safety.halt import HaltGuard
 from simian_army.safety.quorum import QuorumGuard

@@ -21,7 +21,7 @@ from simian_army.engine.find import FoundCandidates, find_candidates
 from simian_army.engine.select import new_run
 from simian_army.features.gameday.rehearsal import Rehearsal
 from simian_army.features.gameday.suggested_steps import SuggestedStep
-from simian_army.results.model import INJECTED
+from simian_army.results.base.result import INJECTED
 from simian_army.safety.budget import BudgetGuard
 from simian_army.scheduler.monkeys import Monkeys
 

@@ -19,7 +19,7 @@ from simian_army.core.util.log import warn
 from simian_army.core.util.manual_pages import manual_page
 from simian_army.core.util.printed_commands import simian
 from simian_army.core.util.values import Value
-from simian_army.results.model import INJECTED
+from simian_army.results.base.result import INJECTED
 from simian_army.terminal.output import wrap_text
 
 HOLD = timedelta(minutes=2)

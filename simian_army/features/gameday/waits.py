@@ -12,9 +12,9 @@ from simian_army.core.model.reasons import Code, Reason
 from simian_army.core.util.errors import LedgerError
 from simian_army.core.util.text import span
 from simian_army.features.gameday.running_steps import POLL_INTERVAL, Ending, RunningSteps, not_reverted
-from simian_army.results.game_day_progress import FOR_PERSON, FOR_RESUME, FOR_TIME
-from simian_army.results.game_days import CUT_SHORT, HALTED, UNANSWERED
-from simian_army.results.model import STUCK
+from simian_army.results.base.result import STUCK
+from simian_army.results.runs.game_day_progress import FOR_PERSON, FOR_RESUME, FOR_TIME
+from simian_army.results.runs.game_days import CUT_SHORT, HALTED, UNANSWERED
 
 DEFAULT_PATIENCE = timedelta(hours=1)
 """How long a game day waits, by default, for a user to confirm its next step.

@@ -28,7 +28,7 @@ from simian_army.features.immune.watch import Watch
 from simian_army.platforms.kubernetes.facts import at, items_at
 from simian_army.platforms.kubernetes.kinds import find_kind
 from simian_army.platforms.kubernetes.platform import Kubernetes
-from simian_army.results.record import FAULT_PHASES
+from simian_army.results.base.run_record import FAULT_PHASES
 from simian_army.safety.opt_in import find_opt_out
 
 LONGEST_REASON = 500

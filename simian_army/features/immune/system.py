@@ -48,8 +48,8 @@ from simian_army.features.immune.rollouts import (
 )
 from simian_army.features.immune.watch import RollbackCheck, Watch, is_good
 from simian_army.measuring.sampling import SteadyStateRecord
-from simian_army.results.outcomes import outcome_kind
-from simian_army.results.record import ROLLOUT, broken_steady_state
+from simian_army.results.base.run_record import ROLLOUT, broken_steady_state
+from simian_army.results.explain.outcomes import outcome_kind
 
 
 class RolloutSettings(Value):

@@ -16,9 +16,9 @@ from simian_army.core.model.entities import Target
 from simian_army.core.util.values import replace
 from simian_army.features.immune.rollouts import Rollout
 from simian_army.measuring.sampling import SteadyStateRecord
-from simian_army.results.measurements import Answer
-from simian_army.results.outcomes import harm_data, revise
-from simian_army.results.record import ROLLBACK_CHECK, ROLLOUT
+from simian_army.results.base.measurements import Answer
+from simian_army.results.base.run_record import ROLLBACK_CHECK, ROLLOUT
+from simian_army.results.explain.outcomes import harm_data, revise
 
 BAD_IN_A_ROW = 3
 """How many times in a row a probe must fail before the steady state counts as violated.

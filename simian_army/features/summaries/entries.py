@@ -9,11 +9,10 @@ from simian_army.core.evidence.causes import CauseCode, FailureCause
 from simian_army.core.util.values import Value, replace
 from simian_army.features.summaries.texts import CAUSE_TEXTS, code_text
 from simian_army.features.summaries.workloads import Workload
-from simian_army.results.cause_advice import advice_for
-from simian_army.results.explanation import UNKNOWN, Explanation
-from simian_army.results.failures import WorkloadFailure
-from simian_army.results.model import sentence
-from simian_army.results.namespace_summary import (
+from simian_army.results.base.explanation import UNKNOWN, Explanation
+from simian_army.results.base.result import sentence
+from simian_army.results.explain.cause_advice import advice_for
+from simian_army.results.fleet.namespace_summary import (
     MAX_FAULTS,
     MAX_INDIRECT_FAULTS,
     Consent,
@@ -24,8 +23,9 @@ from simian_army.results.namespace_summary import (
     Screening,
     WorkloadSummary,
 )
-from simian_army.results.workload_faults import WorkloadFault
-from simian_army.results.workload_view import MonkeyPlan, WorkloadConsent, WorkloadView
+from simian_army.results.fleet.workload_faults import WorkloadFault
+from simian_army.results.fleet.workload_view import MonkeyPlan, WorkloadConsent, WorkloadView
+from simian_army.results.runs.failures import WorkloadFailure
 
 
 def to_entry(workload: Workload, view: WorkloadView) -> WorkloadSummary:

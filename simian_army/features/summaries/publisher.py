@@ -26,9 +26,9 @@ from simian_army.engine.context import EngineContext
 from simian_army.features.summaries.entries import to_entry
 from simian_army.features.summaries.texts import TEXTS
 from simian_army.features.summaries.workloads import workload_of
-from simian_army.results.namespace_summary import NamespaceSummary, WorkloadSummary, encode_summary
-from simian_army.results.retest_status import RetestStatus
-from simian_army.results.workload_view import FleetRecords, view_workload
+from simian_army.results.explain.retest_status import RetestStatus
+from simian_army.results.fleet.namespace_summary import NamespaceSummary, WorkloadSummary, encode_summary
+from simian_army.results.fleet.workload_view import FleetRecords, view_workload
 from simian_army.safety.halts.reader import SourceAnswer
 
 if TYPE_CHECKING:

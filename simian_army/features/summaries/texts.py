@@ -6,7 +6,7 @@ from collections.abc import Mapping
 
 from simian_army.app.guard_tables import GUARD_TEXTS
 from simian_army.core.evidence.causes import CauseCode
-from simian_army.results.summary_codes import CODE_TEXTS
+from simian_army.results.fleet.summary_codes import CODE_TEXTS
 
 TEXTS: Mapping[str, str] = {**GUARD_TEXTS, **CODE_TEXTS}
 

@@ -17,15 +17,15 @@ from simian_army.core.util.printed_commands import for_others, simian, without_c
 from simian_army.core.util.text import join_first, one_line
 from simian_army.core.util.times import format_time
 from simian_army.core.util.values import Value
-from simian_army.results.explanation import Advice, Explanation
-from simian_army.results.failure_updates import FailureUpdate
-from simian_army.results.faults import fault_result
-from simian_army.results.model import Result
-from simian_army.results.outcome_explanations import explain_in_message
-from simian_army.results.outcomes import workload_results
-from simian_army.results.record import MAY_NAME_BYSTANDERS, FaultRecord, RunRecord, detail_of
-from simian_army.results.revert_failures import RevertFailure
-from simian_army.results.view import RunView
+from simian_army.results.base.explanation import Advice, Explanation
+from simian_army.results.base.result import Result
+from simian_army.results.base.run_record import MAY_NAME_BYSTANDERS, FaultRecord, RunRecord, detail_of
+from simian_army.results.explain.fault_results import fault_result
+from simian_army.results.explain.outcome_explanations import explain_in_message
+from simian_army.results.explain.outcomes import workload_results
+from simian_army.results.explain.revert_failures import RevertFailure
+from simian_army.results.fleet.failure_updates import FailureUpdate
+from simian_army.results.runs.view import RunView
 
 MOST_TARGETS = 10
 """If a run has more targets than this, its start and end Events are written per workload instead of per target.

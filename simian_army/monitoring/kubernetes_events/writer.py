@@ -21,8 +21,8 @@ from simian_army.monitoring.kubernetes_events.message import (
     events_of_run,
     events_of_updates,
 )
-from simian_army.results.failure_updates import FailureUpdate
-from simian_army.results.view import RunView, view_ended_run
+from simian_army.results.fleet.failure_updates import FailureUpdate
+from simian_army.results.runs.view import RunView, view_ended_run
 
 MOST_WAITING = 10_000  # queued ledger events; beyond this, the oldest are dropped
 GATHER = 1.0  # seconds for which updates are batched: a run may affect many pods of one workload

@@ -30,8 +30,8 @@ from simian_army.monitoring.notifications.message import (
     owner_notice,
     update_notice,
 )
-from simian_army.results.failure_updates import FailureUpdate, read_updates
-from simian_army.results.record import MAY_NAME_BYSTANDERS
+from simian_army.results.base.run_record import MAY_NAME_BYSTANDERS
+from simian_army.results.fleet.failure_updates import FailureUpdate, read_updates
 
 MAX_WAITING = 100  # notifications; later ones are dropped, because the first are the most informative
 RETRY_DELAYS = (1.0, 5.0, 25.0)  # seconds before each retry; more retries would hold up the rest of the queue

@@ -27,20 +27,20 @@ from simian_army.core.util.printed_commands import config_option, with_plugin
 from simian_army.core.util.text import join_first, one_line
 from simian_army.core.util.times import format_time
 from simian_army.core.util.values import replace
-from simian_army.results.authors import author_of
-from simian_army.results.explanation import Advice, Explanation
-from simian_army.results.failure_updates import FailureUpdate
-from simian_army.results.model import qualified
-from simian_army.results.outcome_explanations import (
+from simian_army.results.base.authors import author_of
+from simian_army.results.base.explanation import Advice, Explanation
+from simian_army.results.base.phrases import monkey_text
+from simian_army.results.base.result import qualified
+from simian_army.results.explain.outcome_explanations import (
     explain_in_message,
     explain_outcome,
     kind_for_owner,
     qualifier_for_owner,
 )
-from simian_army.results.outcomes import outcome_kind
-from simian_army.results.pending_runs import PendingRun
-from simian_army.results.phrases import monkey_text
-from simian_army.results.view import label_of_outcome
+from simian_army.results.explain.outcomes import outcome_kind
+from simian_army.results.fleet.failure_updates import FailureUpdate
+from simian_army.results.runs.pending_runs import PendingRun
+from simian_army.results.runs.view import label_of_outcome
 
 MAX_VALUE = 300  # the maximum length of one value, such as an error message
 MAX_TITLE = 160

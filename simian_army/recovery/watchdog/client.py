@@ -20,7 +20,7 @@ from simian_army.core.util.printed_commands import simian
 from simian_army.recovery.watchdog.heartbeat import HeartbeatReader, HeartbeatWriter
 from simian_army.recovery.watchdog.record import Record, record_name, to_text
 from simian_army.recovery.watchdog.store import RecordsError, RecordStore
-from simian_army.results.revert_failures import RevertFailure
+from simian_army.results.explain.revert_failures import RevertFailure
 
 HEARTBEAT_TIMEOUT = 10.0
 """The watchdog is considered dead if it sends no heartbeat for this many seconds.

@@ -17,7 +17,7 @@ from simian_army.core.util.clock import Clock
 from simian_army.core.util.values import Value
 from simian_army.recovery.watchdog.heartbeat import latest_heartbeat
 from simian_army.recovery.watchdog.store import RecordStore, StoredRecord
-from simian_army.results.revert_failures import RevertFailure
+from simian_army.results.explain.revert_failures import RevertFailure
 
 
 class Record(Value):

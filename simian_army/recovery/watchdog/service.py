@@ -27,7 +27,7 @@ from simian_army.recovery.watchdog.heartbeat import (
 )
 from simian_army.recovery.watchdog.record import Record, from_text, record_name
 from simian_army.recovery.watchdog.store import RecordsError, RecordStore, StoredRecord
-from simian_army.results.revert_failures import RevertFailure
+from simian_army.results.explain.revert_failures import RevertFailure
 
 AGENT_TIMEOUT = 60.0
 """If no agent sends a heartbeat for this many seconds, the watchdog reverts every fault.

@@ -15,7 +15,7 @@ from simian_army.core.util.values import Value
 from simian_army.recovery.watchdog.client import HEARTBEAT_TIMEOUT
 from simian_army.recovery.watchdog.heartbeat import time_of
 from simian_army.recovery.watchdog.record import CheckedRecord, SignedRecords
-from simian_army.results.revert_failures import RevertFailure
+from simian_army.results.explain.revert_failures import RevertFailure
 
 
 class WatchdogState(Value):

@@ -8,7 +8,7 @@ from datetime import datetime
 from simian_army.core.events.event import AuditEvent, target_name
 from simian_army.core.events.payloads.findings import FindingData
 from simian_army.core.util.values import Value
-from simian_army.results.coverage import TESTS, WorkloadCoverage
+from simian_army.results.fleet.coverage import TESTS, WorkloadCoverage
 
 _RANKS = {"error": 0, "warning": 1}
 

@@ -9,7 +9,7 @@ from simian_army.core.model.resilience.model import ResilienceReport, Resilience
 from simian_army.core.util.printed_commands import kubectl
 from simian_army.core.util.text import counted
 from simian_army.core.util.values import replace
-from simian_army.results.model import INCOMPLETE, Result, result
+from simian_army.results.base.result import INCOMPLETE, Result, result
 from simian_army.results.resilience.untested import misses_command_line, not_covered, untested_named, untested_unnamed
 
 

@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 from simian_army.core.model.resilience.model import ResilienceReport
-from simian_army.results.model import Result
+from simian_army.results.base.result import Result
 
 
 def with_writes(found: Result, report: ResilienceReport | None) -> Result:

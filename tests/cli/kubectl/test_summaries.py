@@ -11,7 +11,8 @@ import pytest
 
 from simian_army.core.util.values import replace
 from simian_army.features.summaries.texts import TEXTS
-from simian_army.results.namespace_summary import (
+from simian_army.results.explain.retest_status import RetestStage, RetestStatus
+from simian_army.results.fleet.namespace_summary import (
     Denial,
     NamespaceSummary,
     PastFault,
@@ -19,7 +20,6 @@ from simian_army.results.namespace_summary import (
     WorkloadSummary,
     encode_summary,
 )
-from simian_army.results.retest_status import RetestStage, RetestStatus
 from tests.cli.kubectl.laptop import Laptop, flat
 from tests.dates import real_now
 from tests.stories.namespace_summaries import SUMMARIES, publish

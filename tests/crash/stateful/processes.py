@@ -44,7 +44,7 @@ from simian_army.recovery.watchdog.client import WatchdogClient
 from simian_army.recovery.watchdog.files import FileRecordStore
 from simian_army.recovery.watchdog.record import SignedRecords
 from simian_army.recovery.watchdog.service import WatchdogService
-from simian_army.results.ramp_up import StageTracker
+from simian_army.results.fleet.ramp_up import StageTracker
 from simian_army.safety.budget import BudgetGuard, Limits
 from simian_army.safety.halt import HaltGuard
 from simian_army.safety.halts.file import FileSource

@@ -15,8 +15,8 @@ from simian_army.core.model.entities import Json
 from simian_army.embedded.aws_additions.fis import Fis
 from simian_army.engine.hold import CONSENT_EVERY
 from simian_army.engine.model import FiredRun
-from simian_army.results.model import Result
-from simian_army.results.runs import result_of
+from simian_army.results.base.result import Result
+from simian_army.results.runs.run_results import result_of
 from simian_army.testing.aws_samples.experiment_templates import ExperimentTemplates, arn, step
 from tests.engine.fakes import FakeWatchdog
 from tests.platforms.aws.stub import HOME

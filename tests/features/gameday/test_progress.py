@@ -21,11 +21,11 @@ from simian_army.features.gameday.log import GameDayLog
 from simian_army.features.gameday.runner import GameDayRunner
 from simian_army.features.gameday.running_steps import RunningSteps, StepExecutor
 from simian_army.ledger.ledger import SqlLedger
-from simian_army.results.denials import without_reasons
-from simian_army.results.game_day_progress import GameDayProgress
-from simian_army.results.game_days import DONE, step_result
-from simian_army.results.model import ANY, INJECTED, REFUSED
-from simian_army.results.record import read_record
+from simian_army.results.base.result import ANY, INJECTED, REFUSED
+from simian_army.results.base.run_record import read_record
+from simian_army.results.explain.denials import without_reasons
+from simian_army.results.runs.game_day_progress import GameDayProgress
+from simian_army.results.runs.game_days import DONE, step_result
 from simian_army.testing.fakes import FakeClock
 
 NOON = datetime(2026, 3, 4, 12, tzinfo=UTC)

@@ -11,7 +11,7 @@ from simian_army.features.gameday.monitor import SteadyStateMonitor
 from simian_army.measuring import route_rules
 from simian_army.measuring.request_stream import RequestSource, RequestStream
 from simian_army.measuring.sampling import SteadyStateRecord
-from simian_army.results.measurements import Answer, Sample
+from simian_army.results.base.measurements import Answer, Sample
 from simian_army.testing import FakeClock
 from tests.measuring.recorded.histories import read_histories
 from tests.measuring.recorded.replay import START, effect_source, sent_request

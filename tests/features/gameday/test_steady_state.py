@@ -13,7 +13,7 @@ from simian_army.core.model.entities import Target
 from simian_army.features.gameday.monitor import SteadyStateMonitor
 from simian_army.measuring.sampling import AFTER, SteadyStateRecord
 from simian_army.measuring.timeline import FaultTimeline
-from simian_army.results.measurements import Answer, Sample, SteadyStateResult
+from simian_army.results.base.measurements import Answer, Sample, SteadyStateResult
 from simian_army.testing import FakeClock
 
 

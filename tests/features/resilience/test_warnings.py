@@ -7,7 +7,7 @@ import pytest
 
 from simian_army.features.resilience.cli.document import as_document
 from simian_army.features.resilience.cli.printer import ProgressPrinter
-from simian_army.results.record import RunRecord
+from simian_army.results.base.run_record import RunRecord
 from simian_army.results.resilience.result import report_result
 from tests.features.resilience.scripted_app import NEVER, App
 from tests.features.resilience.simulation import World

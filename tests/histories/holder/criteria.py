@@ -9,7 +9,7 @@ from math import inf
 
 from simian_army.core.events.event import Phase
 from simian_army.core.events.payloads.results import OutcomeData
-from simian_army.results.outcomes import REVISED, outcome_kind
+from simian_army.results.explain.outcomes import REVISED, outcome_kind
 from tests.histories.holder.driver import HORIZON, Simulation
 from tests.histories.holder.truth import UNRELATED_AFTER
 from tests.histories.holder.world import Workload, Write

@@ -21,7 +21,7 @@ from simian_army.engine.in_flight import InFlight
 from simian_army.engine.inject import inject_fault
 from simian_army.engine.tracker import EvidenceSources
 from simian_army.recovery.recovery import Recovery
-from simian_army.results.outcomes import outcome_kind
+from simian_army.results.explain.outcomes import outcome_kind
 from simian_army.testing.fakes import NOW
 from tests.engine.fakes import FakeWatchdog, context_of
 from tests.histories.holder.truth import RECOVERY_LIMIT, History, PlannedFault

@@ -11,7 +11,7 @@ from simian_army.engine.evidence.cloud_workloads import CloudWorkloads
 from simian_army.engine.evidence.pod_watch import PodWatch
 from simian_army.engine.evidence.real_work import RealWorkWatch
 from simian_army.engine.evidence.verdicts import Verdicts
-from simian_army.results.outcomes import outcome_kind
+from simian_army.results.explain.outcomes import outcome_kind
 from tests.histories.holder.comparison import Comparison
 from tests.histories.holder.criteria import find_violations
 from tests.histories.holder.driver import simulate

@@ -18,7 +18,7 @@ from simian_army.core.util.errors import AlreadyThere, PlatformError, Refused
 from simian_army.core.util.values import replace
 from simian_army.counters.waiting import PROXY_TIMEOUT, ScrapePending
 from simian_army.engine.evidence.real_work import Plan, Reading
-from simian_army.results.measurements import Answer, Sample
+from simian_army.results.base.measurements import Answer, Sample
 from simian_army.testing.fakes import NOW
 from tests.engine.fakes import Lever
 from tests.histories.holder.truth import History, PlannedFault

@@ -6,7 +6,7 @@ import pytest
 
 from simian_army.core.model.kubernetes.pods import Excuse
 from simian_army.engine.evidence import pod_exits, pod_history, pod_rules
-from simian_army.results import retests
+from simian_army.results.verdict import retests
 from tests.histories.criteria import format_table
 from tests.histories.pods import driver
 from tests.histories.pods.criteria import Trial, is_clearly_broken, score

@@ -9,7 +9,7 @@ from simian_army.measuring.owner_limits import OwnerLimits
 from simian_army.measuring.partial_outage import find_gap
 from simian_army.measuring.route_rules import RouteCode, RouteLimits, RouteVerdict, judge_route
 from simian_army.measuring.timeline import FaultTimeline
-from simian_army.results.requests import SentRequest
+from simian_army.results.base.sent_requests import SentRequest
 from tests.measuring.recorded.histories import History, Request
 
 START = 1000.0

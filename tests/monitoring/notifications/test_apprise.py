@@ -18,7 +18,7 @@ from simian_army.core.plugins.protocols import Notice
 from simian_army.core.util.errors import PlatformError
 from simian_army.monitoring.notifications.apprise import PAGERS, AppriseNotifier
 from simian_army.monitoring.notifications.message import outcome_notice
-from simian_army.results.outcomes import outcome_data
+from simian_army.results.explain.outcomes import outcome_data
 from simian_army.testing import FakeClock
 from tests.monitoring.notifications.receiver import Receiver, receiver
 from tests.refusing import refusing_port

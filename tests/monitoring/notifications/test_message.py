@@ -20,7 +20,7 @@ from simian_army.core.plugins.protocols import Notice
 from simian_army.core.util.log import secret_masker
 from simian_army.monitoring.notifications.channel import Notifications, Subscription
 from simian_army.monitoring.notifications.message import MARKUP, MAX_TITLE, MAX_VALUE, notice_of, outcome_notice, plain
-from simian_army.results.outcomes import outcome_data
+from simian_army.results.explain.outcomes import outcome_data
 from tests.results.evidence import WEB, evidence, workload
 
 NOW = datetime(2026, 11, 23, 12, 0, tzinfo=UTC)

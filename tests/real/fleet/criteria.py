@@ -12,7 +12,7 @@ from simian_army.core.events.payloads.faults import EndData, IntentData
 from simian_army.core.events.payloads.results import ResilienceData
 from simian_army.core.model.reasons import Code
 from simian_army.core.model.resilience.model import ResilienceTest
-from simian_army.results.runs import result_of
+from simian_army.results.runs.run_results import result_of
 from tests.real.fleet.scenario import OPTED_IN, SERVICES, SOUND, WEAK, WEAKNESS
 from tests.real.harness.report import Criterion, none_of
 

@@ -14,8 +14,8 @@ from simian_army.core.events.event import AuditEvent, Phase
 from simian_army.core.util.errors import PlatformError
 from simian_army.judge.metrics.prometheus import read_prometheus
 from simian_army.judge.metrics.series import Buckets
-from simian_army.results.measurements import Conclusion, measurement_of
-from simian_army.results.record import read_record
+from simian_army.results.base.measurements import Conclusion, measurement_of
+from simian_army.results.base.run_record import read_record
 from tests.real.harness.release import TOXIPROXY
 from tests.real.harness.traffic import CLIENT
 from tests.real.latency.world import OPTED_IN, SERVICE, SPACE, Shop

@@ -17,7 +17,7 @@ from simian_army.core.events.event import AuditEvent, Phase
 from simian_army.core.events.payloads.results import OutcomeData
 from simian_army.core.util.printed_commands import CONTEXT
 from simian_army.injector import qdisc
-from simian_army.results.model import qualified
+from simian_army.results.base.result import qualified
 from tests.real.harness.release import ON_REQUEST, POLL, RUN_SECONDS, SIMIAN, Release, Run
 from tests.real.harness.traffic import Traffic, send_requests, send_traffic
 from tests.real.monkeys import monitoring

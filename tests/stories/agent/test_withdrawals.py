@@ -20,7 +20,7 @@ from simian_army.core.events.request_notes import ACKNOWLEDGE, WITHDRAW, request
 from simian_army.core.util.errors import LedgerError, UsageError
 from simian_army.engine import engine
 from simian_army.ledger.ledger import SqlLedger
-from simian_army.results.model import NOT_STARTED
+from simian_army.results.base.result import NOT_STARTED
 from tests.stories.game_days import EVICT, GameDays, states
 from tests.stories.shop import DONE, INCONCLUSIVE, REFUSED, events, monkey, running_agent
 from tools.cluster.waiting import BUSY, until

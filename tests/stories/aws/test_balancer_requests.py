@@ -14,7 +14,7 @@ from simian_army.core.events.event import Phase
 from simian_army.core.events.payloads.results import OutcomeData
 from simian_army.embedded.aws_additions.cloudwatch import LateMetrics
 from simian_army.engine.evidence import real_work
-from simian_army.results.outcome_explanations import explain_outcome
+from simian_army.results.explain.outcome_explanations import explain_outcome
 from tests.platforms.aws.ecs import OPTED_IN
 from tests.platforms.aws.trouble import failing
 from tests.stories.aws.estate import Estate

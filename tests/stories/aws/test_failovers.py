@@ -20,9 +20,9 @@ from simian_army.core.util.text import span
 from simian_army.embedded.aws import CloudServer
 from simian_army.engine import hold
 from simian_army.features.gameday.cli.gameday import gameday
-from simian_army.results.model import Result
-from simian_army.results.runs import result_of
-from simian_army.results.waits import read_waits
+from simian_army.results.base.result import Result
+from simian_army.results.fleet.release_blockers import read_waits
+from simian_army.results.runs.run_results import result_of
 from tests.platforms.aws.databases import CACHE, CLUSTER, INSTANCE, REQUESTS, SHARDS, make
 from tests.platforms.aws.trouble import failing, silent
 from tests.platforms.aws.world import World, quick_botocore

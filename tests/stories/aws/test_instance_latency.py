@@ -15,7 +15,7 @@ from simian_army.embedded.aws import CloudServer
 from simian_army.embedded.aws_additions.ssm import Ssm
 from simian_army.measuring.exposure import judge_exposure
 from simian_army.measuring.timeline import FaultTimeline
-from simian_army.results.requests import SentRequest
+from simian_army.results.base.sent_requests import SentRequest
 from tests.engine.fakes import FakeWatchdog
 from tests.platforms.aws.trouble import failing
 from tests.platforms.aws.world import HOME, NORTH, World, quick_botocore

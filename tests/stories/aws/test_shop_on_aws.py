@@ -15,8 +15,8 @@ from simian_army.core.events.event import Phase
 from simian_army.embedded.aws import CloudServer
 from simian_army.embedded.aws_additions.rds import Rds
 from simian_army.engine import hold
-from simian_army.results.model import Result
-from simian_army.results.runs import result_of
+from simian_army.results.base.result import Result
+from simian_army.results.runs.run_results import result_of
 from simian_army.testing.aws_samples.experiment_templates import ExperimentTemplates
 from simian_army.testing.aws_samples.tasks import TaskSamples
 from tests.platforms.aws.databases import CLUSTER, make

@@ -12,7 +12,7 @@ from simian_army.core.model.spared_days import SPARE_ON
 from simian_army.core.util.errors import LedgerError
 from simian_army.engine import hold as engine_hold
 from simian_army.recovery.watchdog import client
-from simian_army.results.record import TIME_IS_OVER
+from simian_army.results.base.run_record import TIME_IS_OVER
 from tests.scheduler.calendars.calendar_files import ics
 from tests.stories.shop import (
     CORDON_NODES,

@@ -15,7 +15,7 @@ from simian_army.core.util.errors import PlatformError
 from simian_army.embedded.kube.request import Request
 from simian_army.engine.revert import STUCK_AFTER
 from simian_army.platforms.kubernetes.batch import AT_ONCE
-from simian_army.results.runs import result_of
+from simian_army.results.runs.run_results import result_of
 from tests.stories.shop import (
     OPT_IN,
     OPT_OUT,

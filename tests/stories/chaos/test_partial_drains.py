@@ -8,7 +8,7 @@ from simian_army.app.coverage import read_coverage
 from simian_army.core.events.event import Phase
 from simian_army.core.events.payloads.results import OutcomeData
 from simian_army.core.model.targets import HALT
-from simian_army.results.workload_notes import workload_notes
+from simian_army.results.explain.workload_notes import workload_notes
 from tests.stories.failures import simian
 from tests.stories.shop import (
     OPT_IN,

@@ -4,7 +4,7 @@ import pytest
 
 from simian_army.core.events.event import Phase
 from simian_army.core.events.payloads.results import OutcomeData
-from simian_army.results.outcome_explanations import explain_outcome
+from simian_army.results.explain.outcome_explanations import explain_outcome
 from tests.stories.shop import (
     OPT_IN,
     denials,

@@ -8,8 +8,8 @@ import pytest
 
 from simian_army.cli.common.summary_output import print_observations
 from simian_army.core.evidence.causes import CauseCode
-from simian_army.results import causes
-from simian_army.results.explanation import Explanation
+from simian_army.results.base.explanation import Explanation
+from simian_army.results.explain import causes
 from tests.stories.large_fleet import LargeFleet, open_large_fleet
 
 pytestmark = pytest.mark.slow

@@ -10,7 +10,7 @@ from simian_army.core.plugins.discovery import pick
 from simian_army.core.util.values import replace
 from simian_army.engine.model import CheckedFault
 from simian_army.engine.notes import add_notes
-from simian_army.results.runs import result_of
+from simian_army.results.runs.run_results import result_of
 from tests.stories.shop import EVICT_PODS, events, finish, monkey, run_monkey
 from tools.command import run_simian
 

@@ -7,7 +7,7 @@ import json
 import pytest
 
 from simian_army.core.events.event import Phase
-from simian_army.results.runs import result_of
+from simian_army.results.runs.run_results import result_of
 from tests.stories.shop import EVICT_PODS, Shop, denials, events, run_monkey
 from tools.command import run_simian
 

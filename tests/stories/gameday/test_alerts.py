@@ -19,7 +19,7 @@ from simian_army.engine.active_faults import ActiveFaults
 from simian_army.features.gameday.build import known_names
 from simian_army.measuring import sampling
 from simian_army.platforms.aws import cloudwatch
-from simian_army.results import alerts
+from simian_army.results.runs import alerts
 from tests.platforms.aws.trouble import answering
 from tests.platforms.aws.world import HOME, World
 from tests.safety.probes.alarms import EU, put_alarms

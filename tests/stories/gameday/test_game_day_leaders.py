@@ -25,7 +25,7 @@ from simian_army.features.gameday.leader import DayOptions
 from simian_army.features.gameday.log import AlreadyLed, GameDayLog
 from simian_army.features.gameday.report import read_report
 from simian_army.features.gameday.start import lead_day
-from simian_army.results.game_day_progress import FOR_PERSON, GO_ON
+from simian_army.results.runs.game_day_progress import FOR_PERSON, GO_ON
 from tests.stories.game_days import ASKING, EVICT, REFUSED, write_steps
 from tests.stories.shop import EVICT_PODS, Shop, agent_if, meanwhile
 from tests.stories.team import leading_day, terminal

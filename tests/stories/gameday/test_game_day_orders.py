@@ -13,8 +13,8 @@ from simian_army.core.util.errors import Refused, UsageError
 from simian_army.features.gameday.cli.gameday import gameday
 from simian_army.features.gameday.control import offers, state_text
 from simian_army.measuring import sampling
-from simian_army.results.game_day_progress import FOR_RESUME, FOR_TIME, GameDayProgress, PlannedStep
-from simian_army.results.user_impact import NOT_MEASURED
+from simian_army.results.explain.user_impact import NOT_MEASURED
+from simian_army.results.runs.game_day_progress import FOR_RESUME, FOR_TIME, GameDayProgress, PlannedStep
 from tests.stories.game_days import (
     ASKING,
     CORDON,

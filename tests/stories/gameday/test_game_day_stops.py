@@ -14,8 +14,8 @@ from simian_army.features.gameday.report import read_report
 from simian_army.features.resilience.report.formats import write
 from simian_army.measuring import sampling
 from simian_army.report.formats import Format
-from simian_army.results.game_day_progress import FOR_RESUME
-from simian_army.results.game_days import BROKEN, CUT_SHORT, HALTED, STOPPED
+from simian_army.results.runs.game_day_progress import FOR_RESUME
+from simian_army.results.runs.game_days import BROKEN, CUT_SHORT, HALTED, STOPPED
 from simian_army.terminal.result import print_result
 from tests.stories.game_days import CORDON_FOR_LONG
 from tests.stories.shop import EVICT_PODS, agent_if

@@ -11,7 +11,7 @@ from simian_army.engine.evidence.pod_watch import PodWatch
 from simian_army.features.gameday.monitor import SteadyStateMonitor
 from simian_army.features.gameday.running_steps import DAY, RunningSteps
 from simian_army.measuring import sampling
-from simian_army.results.outcomes import outcome_kind
+from simian_army.results.explain.outcomes import outcome_kind
 from tests.stories.shop import FAILED, OPT_IN, events, meanwhile, monkey, workload
 from tools.cluster.waiting import BUSY, until
 from tools.command import run_simian

@@ -19,8 +19,8 @@ from simian_army.faults.kubernetes.latency import service_latency
 from simian_army.features.gameday.monitor import SteadyStateMonitor
 from simian_army.ledger.database import Database
 from simian_army.measuring import baseline, partial_outage, route_rules, sampling
-from simian_army.results.outcomes import workload_results
-from simian_army.results.user_impact import NOT_MEASURED
+from simian_army.results.explain.outcomes import workload_results
+from simian_army.results.explain.user_impact import NOT_MEASURED
 from tests.stories.holds import end_holds
 from tests.stories.probed_faults import (
     OUTAGE,

@@ -23,8 +23,8 @@ from simian_army.core.events.payloads.fleet import HaltData
 from simian_army.core.model.entities import Fault
 from simian_army.core.model.targets import HALT
 from simian_army.core.util.errors import LedgerError, UsageError
-from simian_army.results.game_days import halted_scopes
-from simian_army.results.record import read_record
+from simian_army.results.base.run_record import read_record
+from simian_army.results.runs.game_days import halted_scopes
 from simian_army.safety.halts.file import FileSource
 from simian_army.safety.halts.sources import Unreadable
 from tests.stories.failures import find_targets, record_failure

@@ -9,8 +9,8 @@ from simian_army.core.events.event import Phase
 from simian_army.core.events.payloads.runs import SummaryData
 from simian_army.report import markdown
 from simian_army.report.runs import read_run
-from simian_army.results.denials import refusals
-from simian_army.results.phrases import short_names
+from simian_army.results.base.phrases import short_names
+from simian_army.results.explain.denials import refusals
 from tests.stories.shop import REFUSED, Shop, monkey
 
 

@@ -15,8 +15,8 @@ from simian_army.core.events.event import BY_INJECT, Phase
 from simian_army.core.model.entities import Fault
 from simian_army.core.model.measure_options import MeasureOptions
 from simian_army.features.gameday.build import known_names
-from simian_army.results.denials import refusals
-from simian_army.results.record import read_record
+from simian_army.results.base.run_record import read_record
+from simian_army.results.explain.denials import refusals
 from tests.console.visitor import visiting
 from tests.stories.failures import find_targets, record_failure, simian
 from tests.stories.game_days import write_steps

@@ -10,7 +10,7 @@ import pytest
 
 from simian_army.cli.once import once
 from simian_army.cli.why import why
-from simian_army.results.phrases import short_names
+from simian_army.results.base.phrases import short_names
 from tests.stories.shop import EVICT_PODS, OPT_IN, Json, Shop, disruption_budget, workload
 
 pytestmark = pytest.mark.slow

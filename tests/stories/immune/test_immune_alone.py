@@ -16,7 +16,7 @@ from simian_army.embedded.kube.controllers import manager
 from simian_army.engine.conformity.history import read_faults
 from simian_army.monitoring.notifications.message import notice_of
 from simian_army.monitoring.open_faults import OpenFaultCounts
-from simian_army.results.runs import result_of
+from simian_army.results.runs.run_results import result_of
 from tests.stories.rollouts import NEW, OPTED_IN, HealthPage, break_page, image, leading, outcomes, release
 from tests.stories.shop import OPT_OUT, Shop, events, finish, monkey, revert_all, run_monkey, skip_time, workload
 

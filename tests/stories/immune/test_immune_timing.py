@@ -9,8 +9,8 @@ from simian_army.core.events.event import Phase
 from simian_army.embedded.kube.controllers import manager
 from simian_army.embedded.kube.request import Request
 from simian_army.monitoring.metrics import Metrics
-from simian_army.results.model import Result
-from simian_army.results.runs import result_of
+from simian_army.results.base.result import Result
+from simian_army.results.runs.run_results import result_of
 from tests.stories.rollouts import NEW, OPTED_IN, HealthPage, break_page, image, leading, outcomes, release, rounds
 from tests.stories.shop import Json, Shop, events, skip_time, workload
 

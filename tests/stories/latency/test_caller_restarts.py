@@ -23,8 +23,8 @@ from simian_army.core.model.waivers import Waiver
 from simian_army.core.util.errors import ConfigError
 from simian_army.core.util.values import replace
 from simian_army.platforms.kubernetes.pod_feeds import PodFeeds
-from simian_army.results.record import read_record
-from simian_army.results.summary_codes import CALLER_PASSED, NOT_EXPOSED
+from simian_army.results.base.run_record import read_record
+from simian_army.results.fleet.summary_codes import CALLER_PASSED, NOT_EXPOSED
 from tests.stories.game_days import GameDays, states
 from tests.stories.namespace_summaries import SUMMARIES, entry, publish
 from tests.stories.pooled_caller import (

@@ -11,9 +11,9 @@ from simian_army.core.model.reasons import Code
 from simian_army.core.model.resilience.model import ResilienceReport, ResilienceTest
 from simian_army.measuring import run_measurements
 from simian_army.report.coverage import cell_text, rows
-from simian_army.results.outcome_explanations import ENDED_EARLY, explain_block
-from simian_army.results.record import read_record
-from simian_army.results.runs import run_result
+from simian_army.results.base.run_record import read_record
+from simian_army.results.explain.outcome_explanations import ENDED_EARLY, explain_block
+from simian_army.results.runs.run_results import run_result
 from tests.stories.namespace_summaries import entry, publish
 from tests.stories.pooled_caller import (
     DELAY,

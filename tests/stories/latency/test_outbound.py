@@ -14,7 +14,7 @@ from simian_army.engine import extension, observe
 from simian_army.injector.messages import InjectorStatus
 from simian_army.measuring import sampling
 from simian_army.measuring.request_stream import Response
-from simian_army.results.outbound import ONLY_PODS_JUDGED
+from simian_army.results.verdict.outbound import ONLY_PODS_JUDGED
 from simian_army.safety.probes.pod_traffic import PodClient
 from simian_army.testing.injector_kubelet import INJECTOR_NAMESPACE, INJECTORS, InjectorKubelet
 from tests.stories.pooled_caller import verdict_of, wait_for

@@ -16,10 +16,10 @@ from simian_army.embedded.kube.request import Request
 from simian_army.engine import extension, observe
 from simian_army.injector.messages import InjectorStatus
 from simian_army.measuring import sampling
-from simian_army.results.affected_callers import affected_callers
-from simian_army.results.packets import ABANDONED_CONNECTIONS
-from simian_army.results.record import read_record
-from simian_army.results.workload_notes import workload_notes
+from simian_army.results.base.run_record import read_record
+from simian_army.results.explain.packet_notes import ABANDONED_CONNECTIONS
+from simian_army.results.explain.workload_notes import workload_notes
+from simian_army.results.runs.affected_callers import affected_callers
 from simian_army.safety.probes import traffic
 from simian_army.testing.injector_kubelet import INJECTOR_NAMESPACE, INJECTORS, InjectorKubelet
 from tests.stories.pooled_caller import record_of, script_response_times, verdict_of, wait_for

@@ -19,8 +19,8 @@ from simian_army.core.util.values import replace
 from simian_army.engine.find import find_targets
 from simian_army.features.gameday.log import GameDayLog
 from simian_army.features.gameday.objects.days import monkey_in
-from simian_army.results.game_day_progress import GO_ON, ORDERED, REPEAT
-from simian_army.results.pending_runs import pending_runs
+from simian_army.results.runs.game_day_progress import GO_ON, ORDERED, REPEAT
+from simian_army.results.runs.pending_runs import pending_runs
 from tests.console.visitor import visiting
 from tests.stories.operators.fleet import as_operator, restrict
 from tests.stories.shop import NOON, events, monkey, run_monkey, running_agent

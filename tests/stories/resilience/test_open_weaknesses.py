@@ -13,7 +13,7 @@ from simian_army.core.model.resilience.discovery import Source
 from simian_army.core.model.resilience.model import ResilienceTest, Weakness
 from simian_army.core.util.values import replace
 from simian_army.monitoring.coverage_counts import CoverageCounts
-from simian_army.results.coverage import Coverage
+from simian_army.results.fleet.coverage import Coverage
 from tests.stories.failures import simian
 from tests.stories.resilience_results import DRAINS, DROPS, DROPS_REQUESTS, WEAKNESS, record_test
 from tests.stories.shop import EVICT_PODS, Shop, finish, run_monkey, workload

@@ -14,9 +14,9 @@ from simian_army.core.model.resilience.model import ResilienceTest
 from simian_army.core.util.errors import Yielded
 from simian_army.engine import hold
 from simian_army.features.resilience.replica import Stopped
-from simian_army.results.record import read_record
-from simian_army.results.running import TESTING, current_wait
-from simian_army.results.runs import result_of
+from simian_army.results.base.run_record import read_record
+from simian_army.results.runs.current_waits import TESTING, current_wait
+from simian_army.results.runs.run_results import result_of
 from tests.stories.game_days import write_steps
 from tests.stories.resilience_results import WEAKNESS, replace_measurement
 from tests.stories.restricted_user import restricted_to

@@ -13,7 +13,7 @@ from simian_army.core.events.payloads.faults import IntentData
 from simian_army.core.events.payloads.findings import ChangeData
 from simian_army.core.model.resilience.model import ResilienceTest
 from simian_army.core.util.values import replace
-from simian_army.results.runs import result_of
+from simian_army.results.runs.run_results import result_of
 from tests.stories.resilience_results import DROPS, WEAKNESS, replace_measurement
 from tests.stories.shop import Shop
 from tools.command import run_simian

@@ -14,7 +14,7 @@ from simian_army.core.events.payloads.faults import EndData
 from simian_army.core.events.payloads.results import AnalysisData
 from simian_army.embedded.kube.request import Request
 from simian_army.monitoring.open_faults import OpenFaultCounts
-from simian_army.results.failures import WorkloadFailure, read_failures
+from simian_army.results.runs.failures import WorkloadFailure, read_failures
 from tests.console.visitor import visiting
 from tests.stories.failures import drain_that_fails_two, repair, run_that_fails_two, simian
 from tests.stories.shop import EVICT_PODS, Json, Shop, events, finish, result, run_monkey

@@ -24,8 +24,8 @@ from simian_army.measuring import sampling
 from simian_army.monitoring.metrics import Metrics
 from simian_army.report.coverage import cell_text
 from simian_army.report.periods import NOT_YET, read_period
-from simian_army.results.record import broken_steady_state, read_record
-from simian_army.results.request_causes import request_cause
+from simian_army.results.base.run_record import broken_steady_state, read_record
+from simian_army.results.explain.request_causes import request_cause
 from simian_army.safety.probes import traffic
 from tests.stories.pooled_caller import verdict_of, wait_for
 from tests.stories.shop import NOON, OPT_IN, OPT_OUT, agent_if, denials, events, monkey, run_monkey, skip_time, workload

@@ -16,10 +16,10 @@ from simian_army.core.util.errors import Forbidden
 from simian_army.faults.kubernetes.scale_down import ScaleDown
 from simian_army.measuring import sampling
 from simian_army.platforms.kubernetes import warning_events
-from simian_army.results.outcomes import outcome_kind
-from simian_army.results.record import read_record
-from simian_army.results.running import current_wait
-from simian_army.results.runs import result_of
+from simian_army.results.base.run_record import read_record
+from simian_army.results.explain.outcomes import outcome_kind
+from simian_army.results.runs.current_waits import current_wait
+from simian_army.results.runs.run_results import result_of
 from tests.stories.pooled_caller import wait_for
 from tests.stories.shop import OPT_IN, events, meanwhile, monkey, result, run_monkey, skip_time, workload
 from tests.stub_server import Reply, serving

@@ -1,4 +1,4 @@
-"""For each rule, every output shows the result that ``results/verdict.py`` decided."""
+"""For each rule, every output shows the result that ``results/verdict/rules.py`` decided."""
 
 import json
 import re
@@ -13,10 +13,10 @@ from simian_army.engine.model import Candidates, FiredRun
 from simian_army.monitoring.metrics import Metrics
 from simian_army.monitoring.notifications.channel import is_clean_outcome
 from simian_army.monitoring.notifications.message import notice_of
-from simian_army.results.measurements import Conclusion, to_data
-from simian_army.results.model import EXIT_CODES
-from simian_army.results.outcomes import OUTCOMES, outcome_data
-from simian_army.results.requests import RequestTotals
+from simian_army.results.base.measurements import Conclusion, to_data
+from simian_army.results.base.result import EXIT_CODES
+from simian_army.results.base.sent_requests import RequestTotals
+from simian_army.results.explain.outcomes import OUTCOMES, outcome_data
 from tests.console.visitor import visiting
 from tests.monitoring.notifications.receiver import receiver
 from tests.results.evidence import EXAMPLES, WEB

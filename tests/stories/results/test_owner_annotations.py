@@ -9,9 +9,9 @@ import pytest
 
 from simian_army.core.events.event import Phase
 from simian_army.core.model.owner_retests import ANALYSED, RETEST
-from simian_army.results.closures import closed_by
-from simian_army.results.owner_annotations import LONGEST_CAUSE, annotate_command, find_annotations
-from simian_army.results.retest_status import RetestStage, ignored_notes, retest_advice
+from simian_army.results.explain.owner_annotations import LONGEST_CAUSE, annotate_command, find_annotations
+from simian_army.results.explain.retest_status import RetestStage, ignored_notes, retest_advice
+from simian_army.results.runs.closures import closed_by
 from tests.stories.failures import DELETE_WEB, find_targets, simian
 from tests.stories.owners import WEB, Leader, leading
 from tests.stories.shop import NOON, OPT_IN, Shop, events, result, run_monkey, skip_time, workload

@@ -13,7 +13,7 @@ from simian_army.app.monitoring import start_monitoring
 from simian_army.app.notices import sending_notices
 from simian_army.core.events.event import Phase
 from simian_army.core.model.owner_retests import RETEST
-from simian_army.results.retest_status import retest_advice
+from simian_army.results.explain.retest_status import retest_advice
 from tests.monitoring.notifications.receiver import Receiver, receiver
 from tests.stories.failures import DELETE_WEB, drain_that_fails_two, run_that_fails, run_that_fails_two, simian
 from tests.stories.owners import WEB, Leader, leading

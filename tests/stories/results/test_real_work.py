@@ -22,9 +22,9 @@ from simian_army.counters import waiting
 from simian_army.engine.evidence import real_work
 from simian_army.measuring import sampling
 from simian_army.platforms.kubernetes.counted_workloads import PROGRESS, read_counted_workloads
-from simian_army.results.failures import FailureLog
-from simian_army.results.record import read_record
-from simian_army.results.running import current_wait
+from simian_army.results.base.run_record import read_record
+from simian_army.results.runs.current_waits import current_wait
+from simian_army.results.runs.failures import FailureLog
 from tests.stories import probed_faults
 from tests.stories.game_days import GameDays
 from tests.stories.pooled_caller import verdict_of, wait_for

@@ -26,8 +26,8 @@ from simian_army.core.util.errors import Refused
 from simian_army.core.util.values import replace
 from simian_army.report.periods import read_period
 from simian_army.report.remedies import causes_in
-from simian_army.results import retests
-from simian_army.results.runs import result_of
+from simian_army.results.runs.run_results import result_of
+from simian_army.results.verdict import retests
 from tests.stories.failures import (
     DELETE_WEB,
     NO_IMAGE,

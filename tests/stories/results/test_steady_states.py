@@ -15,7 +15,7 @@ from simian_army.core.util.clock import SystemClock
 from simian_army.features.gameday.cli.gameday import gameday
 from simian_army.measuring import sampling
 from simian_army.measuring.request_stream import RequestStream
-from simian_army.results.measurements import Conclusion, Measurement, conclusion_of, measurements_in
+from simian_army.results.base.measurements import Conclusion, Measurement, conclusion_of, measurements_in
 from tests.stories.holds import end_holds
 from tests.stories.shop import (
     DONE,

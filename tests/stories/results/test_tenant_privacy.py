@@ -9,8 +9,8 @@ from simian_army.core.events.event import Phase
 from simian_army.core.evidence.causes import CauseCode, FailureCause
 from simian_army.core.model.targets import OWNER
 from simian_army.monitoring.notifications.channel import Subscription
-from simian_army.results import outcomes
-from simian_army.results.outcomes import later_harm_event
+from simian_army.results.explain import outcomes
+from simian_army.results.explain.outcomes import later_harm_event
 from tests.stories.game_day_objects import EVICT
 from tests.stories.namespace_summaries import SUMMARIES, entry, publish
 from tests.stories.shop import OPT_IN, events, monkey, open_shop, result, run_monkey, workload

@@ -19,11 +19,11 @@ from simian_army.engine.conformity.history import read_faults
 from simian_army.features.gameday.cli.gameday import gameday
 from simian_army.measuring import baseline, sampling
 from simian_army.measuring.request_stream import RequestSource
-from simian_army.results.model import sentence
-from simian_army.results.phrases import short_names
-from simian_army.results.record import read_record
-from simian_army.results.runs import run_result
-from simian_army.results.user_impact import NOT_MEASURED
+from simian_army.results.base.phrases import short_names
+from simian_army.results.base.result import sentence
+from simian_army.results.base.run_record import read_record
+from simian_army.results.explain.user_impact import NOT_MEASURED
+from simian_army.results.runs.run_results import run_result
 from simian_army.safety.probes import traffic
 from tests.stories.shop import (
     DONE,

@@ -21,7 +21,7 @@ from simian_army.core.model.owner_retests import RETEST
 from simian_army.features.summaries.build import summary_publisher
 from simian_army.features.summaries.cli.printer import SummaryPrinter
 from simian_army.features.summaries.cli.reading import PublishedSummary
-from simian_army.results.namespace_summary import NamespaceSummary, decode_summary
+from simian_army.results.fleet.namespace_summary import NamespaceSummary, decode_summary
 from simian_army.terminal import output
 from simian_army.terminal.kubectl.cluster import Cluster
 from tests.console.faults import WEB as WEB_POD

@@ -17,7 +17,7 @@ from simian_army.features.gameday.cli.screen import Screen
 from simian_army.features.gameday.cli.seat import watch_day
 from simian_army.features.gameday.control import OrderRequest, give_order
 from simian_army.features.gameday.log import GameDayLog
-from simian_army.results.game_day_progress import GO_ON, ORDERS, order_text
+from simian_army.results.runs.game_day_progress import GO_ON, ORDERS, order_text
 from simian_army.terminal import output
 from simian_army.terminal.options import DEFAULT_CONFIG, AsJson, ConfigFile, Reason, note_mistakes
 

@@ -28,7 +28,7 @@ from simian_army.features.gameday.log import AlreadyLed, GameDayLog
 from simian_army.features.gameday.running_steps import POLL_INTERVAL
 from simian_army.features.gameday.start import lead_day
 from simian_army.features.gameday.waits import DEFAULT_PATIENCE
-from simian_army.results.model import Result
+from simian_army.results.base.result import Result
 from simian_army.terminal import output
 from simian_army.terminal.fail_on import FailOnOption, run_test
 from simian_army.terminal.keyboard import has_keyboard

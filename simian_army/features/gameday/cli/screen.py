@@ -24,8 +24,9 @@ from simian_army.features.gameday.follower import Follower
 from simian_army.features.gameday.json_output import report
 from simian_army.features.gameday.report import read_report
 from simian_army.report.formats import Format, render
-from simian_army.results.denials import without_reasons
-from simian_army.results.game_day_progress import (
+from simian_army.results.base.result import ANY, REFUSED, Result
+from simian_army.results.explain.denials import without_reasons
+from simian_army.results.runs.game_day_progress import (
     DAY_STARTED,
     FOR_RESUME,
     FOR_TIME,
@@ -39,7 +40,7 @@ from simian_army.results.game_day_progress import (
     order_text,
     state_of,
 )
-from simian_army.results.game_days import (
+from simian_army.results.runs.game_days import (
     CUT_SHORT,
     DONE,
     SKIPPED,
@@ -47,9 +48,8 @@ from simian_army.results.game_days import (
     UNANSWERED,
     ended_step_result,
 )
-from simian_army.results.model import ANY, REFUSED, Result
-from simian_army.results.view import RunView, view_ended_run
-from simian_army.results.view_reader import RunViews
+from simian_army.results.runs.view import RunView, view_ended_run
+from simian_army.results.runs.view_reader import RunViews
 from simian_army.terminal import output
 from simian_army.terminal.countdown import Countdown
 from simian_army.terminal.events import print_denied, print_event, print_waiver_offer

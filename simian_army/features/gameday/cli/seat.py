@@ -23,7 +23,8 @@ from simian_army.features.gameday.control import OrderRequest, give_order, offer
 from simian_army.features.gameday.follower import Follower
 from simian_army.features.gameday.log import GameDayLog
 from simian_army.features.gameday.running_steps import POLL_INTERVAL
-from simian_army.results.game_day_progress import (
+from simian_army.results.base.result import INTERRUPTED, result
+from simian_army.results.runs.game_day_progress import (
     FOR_PERSON,
     FOR_TIME,
     GO_ON,
@@ -34,7 +35,6 @@ from simian_army.results.game_day_progress import (
     STOP,
     Waiting,
 )
-from simian_army.results.model import INTERRUPTED, result
 from simian_army.terminal import output
 from simian_army.terminal.keyboard import has_keyboard
 

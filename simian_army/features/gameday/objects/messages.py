@@ -14,8 +14,11 @@ from simian_army.core.model.reasons import Code, Reason
 from simian_army.core.util.printed_commands import without_context
 from simian_army.core.util.text import join_first, one_line
 from simian_army.engine.check import NAMESPACE
-from simian_army.results.denials import NAMED, not_eligible, refusals
-from simian_army.results.game_days import (
+from simian_army.results.base.measurements import Conclusion
+from simian_army.results.base.result import INJECTED, NOT_STARTED, REFUSED, STUCK, sentence
+from simian_army.results.base.run_record import RunRecord
+from simian_army.results.explain.denials import NAMED, not_eligible, refusals
+from simian_army.results.runs.game_days import (
     BROKEN,
     CUT_SHORT,
     DONE,
@@ -27,9 +30,6 @@ from simian_army.results.game_days import (
     is_untested,
     was_stopped_on_purpose,
 )
-from simian_army.results.measurements import Conclusion
-from simian_army.results.model import INJECTED, NOT_STARTED, REFUSED, STUCK, sentence
-from simian_army.results.record import RunRecord
 
 LONGEST = 600  # characters of a message
 

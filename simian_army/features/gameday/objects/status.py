@@ -26,14 +26,14 @@ from simian_army.features.gameday.objects.messages import (
     step_message,
 )
 from simian_army.platforms.kubernetes.game_days import GameDayObject
-from simian_army.results.game_day_progress import FOR_PERSON, FOR_TIME, GameDayProgress, StepProgress
-from simian_army.results.game_days import DONE, ONLY_DRY, PARTLY_DONE, SKIPPED, STOPPED, is_untested, step_ending
-from simian_army.results.measurements import conclusion_of
-from simian_army.results.model import REFUSED, sentence
-from simian_army.results.real_work import has_counters
-from simian_army.results.record import RunRecord
-from simian_army.results.requests import evidence_text
-from simian_army.results.view import view_ended_run
+from simian_army.results.base.measurements import conclusion_of
+from simian_army.results.base.result import REFUSED, sentence
+from simian_army.results.base.run_record import RunRecord
+from simian_army.results.base.sent_requests import evidence_text
+from simian_army.results.runs.game_day_progress import FOR_PERSON, FOR_TIME, GameDayProgress, StepProgress
+from simian_army.results.runs.game_days import DONE, ONLY_DRY, PARTLY_DONE, SKIPPED, STOPPED, is_untested, step_ending
+from simian_army.results.runs.view import view_ended_run
+from simian_army.results.verdict.real_work import has_counters
 
 NOT_TESTED = "not tested"
 

@@ -12,8 +12,8 @@ from simian_army.core.model.resilience.names import SCOPE
 from simian_army.core.model.tested_workloads import Location
 from simian_army.report.model import STATUS_OF_KIND, LedgerRows, Project, Report, Section, TestedWorkload
 from simian_army.report.runs import as_check, with_result
-from simian_army.results.explanation import Advice
-from simian_army.results.model import Result
+from simian_army.results.base.explanation import Advice
+from simian_army.results.base.result import Result
 
 _GIT_TIMEOUT = 5.0
 """The seconds for each Git command. The commit only labels the report, so it must not hold up the test."""

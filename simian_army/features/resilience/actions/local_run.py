@@ -28,7 +28,7 @@ from simian_army.features.resilience.running.parallel import MAX_REPLICAS
 from simian_army.features.resilience.selection import check_events, select_experiments
 from simian_army.features.resilience.subject import Subject, run_tests
 from simian_army.report.model import Report
-from simian_army.results.model import Result, result
+from simian_army.results.base.result import Result, result
 from simian_army.results.resilience.result import report_result
 from simian_army.results.resilience.writes import with_writes
 

@@ -24,10 +24,10 @@ from simian_army.platforms.kubernetes.kinds import PLATFORM
 from simian_army.platforms.kubernetes.platform import Kubernetes
 from simian_army.platforms.kubernetes.subjects import subject_facts
 from simian_army.platforms.kubernetes.workload_annotation import ChangedSpec, ChangesSpec, annotate_workload
-from simian_army.results.coverage import MAX_AGE
+from simian_army.results.fleet.coverage import MAX_AGE
 from simian_army.results.resilience.closing import without_doubtful_passes
 from simian_army.results.resilience.published import ANNOTATION, Summary, parse_summary, write_summary
-from simian_army.results.view import view_ended_run
+from simian_army.results.runs.view import view_ended_run
 
 type PublicationState = Literal[
     "published", "stopped", "forbidden", "changes spec", "changed spec", "unknown", "failed"

@@ -15,7 +15,7 @@ from simian_army.core.util.errors import PlatformError
 from simian_army.core.util.values import Value
 from simian_army.features.resilience.actions.retests import Retest, plan_retests, with_used_dependencies
 from simian_army.features.resilience.planning.options import TestOptions
-from simian_army.results.readiness import read_weak_workloads
+from simian_army.results.fleet.readiness import read_weak_workloads
 from simian_army.results.resilience.exemptions import accept_command
 from simian_army.results.resilience.history import WorkloadTests
 

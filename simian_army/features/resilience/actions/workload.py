@@ -28,7 +28,7 @@ from simian_army.engine.decisions.advice import CommandBuilder, changes
 from simian_army.engine.screen import early_guards
 from simian_army.features.resilience.planning.options import TestOptions
 from simian_army.features.resilience.planning.parameters import encode_options
-from simian_army.results.record import RunRecord
+from simian_army.results.base.run_record import RunRecord
 
 
 class WorkloadTest(Struct):

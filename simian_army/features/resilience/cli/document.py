@@ -12,8 +12,8 @@ from simian_army.core.model.resilience.experiments import Experiment
 from simian_army.core.model.resilience.model import ResilienceReport, ResilienceTest, ResilienceWarning, Weakness
 from simian_army.features.resilience.actions.workload import patch_yaml
 from simian_army.features.resilience.cli.fixes import manual_section, why_it_matters
-from simian_army.results.model import Result
-from simian_army.results.record import RunRecord
+from simian_army.results.base.result import Result
+from simian_army.results.base.run_record import RunRecord
 from simian_army.results.resilience import dependency_table
 from simian_army.results.resilience.discovery import discovery_json
 from simian_army.results.resilience.exemptions import accept_command

@@ -12,8 +12,8 @@ from simian_army.core.model.resilience.model import ResilienceReport
 from simian_army.core.util.printed_commands import simian
 from simian_army.core.util.text import counted, join_first, tally
 from simian_army.core.util.values import replace
-from simian_army.results.record import RunRecord
-from simian_army.results.view import RunView
+from simian_army.results.base.run_record import RunRecord
+from simian_army.results.runs.view import RunView
 from simian_army.terminal import output
 from simian_army.terminal.events import TESTING, print_row
 from simian_army.terminal.runs import FEW

@@ -18,9 +18,9 @@ from simian_army.features.resilience.cli.fixes import print_fixes
 from simian_army.features.resilience.cli.progress import ProgressLine
 from simian_army.features.resilience.cli.table import print_table
 from simian_army.features.resilience.planning.options import TestOptions
-from simian_army.results.denials import without_reasons
-from simian_army.results.model import Result, ResultKind
-from simian_army.results.record import RunRecord
+from simian_army.results.base.result import Result, ResultKind
+from simian_army.results.base.run_record import RunRecord
+from simian_army.results.explain.denials import without_reasons
 from simian_army.results.resilience.discovery import SCHEDULED
 from simian_army.results.resilience.result import annotate_command
 from simian_army.results.resilience.skipped_checks import skipped_checks

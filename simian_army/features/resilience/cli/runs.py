@@ -26,10 +26,10 @@ from simian_army.features.resilience.planning.options import TestOptions
 from simian_army.features.resilience.replicas.kubernetes.secret_headers import reject_credentials
 from simian_army.features.resilience.report.formats import write
 from simian_army.report.runs import read_run
-from simian_army.results.denials import not_eligible
-from simian_army.results.model import Result
-from simian_army.results.record import RunRecord
-from simian_army.results.view import view_ended_run
+from simian_army.results.base.result import Result
+from simian_army.results.base.run_record import RunRecord
+from simian_army.results.explain.denials import not_eligible
+from simian_army.results.runs.view import view_ended_run
 from simian_army.terminal import output
 from simian_army.terminal.options import DEFAULT_CONFIG
 from simian_army.terminal.personal import config_for_test

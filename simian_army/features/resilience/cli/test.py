@@ -18,7 +18,7 @@ from simian_army.features.resilience.actions.spellings import normalise
 from simian_army.features.resilience.cli.options import GROUPS, Place
 from simian_army.features.resilience.cli.runs import show_cluster_run, show_local_run
 from simian_army.features.resilience.planning.options import TestOptions
-from simian_army.results.model import result
+from simian_army.results.base.result import result
 from simian_army.terminal import output
 from simian_army.terminal.fail_on import Strictness
 from simian_army.terminal.option_groups import with_option_groups

@@ -10,8 +10,8 @@ from simian_army.core.model.resilience.model import is_local
 from simian_army.core.util.text import counted
 from simian_army.report import words
 from simian_army.report.model import Report, TestedWorkload
-from simian_army.results.explanation import Advice
-from simian_army.results.model import STUCK
+from simian_army.results.base.explanation import Advice
+from simian_army.results.base.result import STUCK
 
 
 def name_of(report: Report) -> str:

@@ -10,8 +10,8 @@ from simian_army.features.resilience.report.content import Results, ShownWeaknes
 from simian_army.report import junit
 from simian_army.report.model import CheckResult, Report, TestedWorkload
 from simian_army.report.runs import with_result
-from simian_army.results.explanation import Explanation
-from simian_army.results.model import Result
+from simian_army.results.base.explanation import Explanation
+from simian_army.results.base.result import Result
 from simian_army.results.resilience.untested import DOES_NOT_APPLY
 
 

@@ -12,7 +12,7 @@ from simian_army.features.resilience.report.content import Results, ShownWeaknes
 from simian_army.report import words
 from simian_army.report.markdown import advice_list, bullets, evidence_line, join, status_line, table, text
 from simian_army.report.model import Report, TestedWorkload
-from simian_army.results.model import sentence
+from simian_army.results.base.result import sentence
 from simian_army.results.resilience import dependency_table
 
 

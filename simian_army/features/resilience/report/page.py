@@ -9,7 +9,7 @@ from simian_army.features.resilience.report.content import STATUS_OF_ROW, ToYaml
 from simian_army.report import words
 from simian_army.report.model import STATUS_OF_KIND, Report
 from simian_army.report.templating import environment, hash_of
-from simian_army.results.model import sentence
+from simian_army.results.base.result import sentence
 from simian_army.results.resilience import dependency_table
 
 TEMPLATES = "simian_army.features.resilience.report"

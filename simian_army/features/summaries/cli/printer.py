@@ -13,8 +13,9 @@ from simian_army.core.util.values import Value
 from simian_army.features.summaries.cli.reading import PublishedSummary
 from simian_army.features.summaries.entries import to_view
 from simian_army.features.summaries.texts import code_text
-from simian_army.results.model import qualified
-from simian_army.results.namespace_summary import (
+from simian_army.results.base.phrases import workload_names
+from simian_army.results.base.result import qualified
+from simian_army.results.fleet.namespace_summary import (
     MAX_FAULTS,
     MAX_INDIRECT_FAULTS,
     Denial,
@@ -22,10 +23,9 @@ from simian_army.results.namespace_summary import (
     Screening,
     WorkloadSummary,
 )
-from simian_army.results.phrases import workload_names
+from simian_army.results.fleet.summary_codes import ELIGIBLE, OPTED_IN
+from simian_army.results.fleet.workload_view import WorkloadView, describe_fault
 from simian_army.results.resilience.published import CLOCK_SKEW
-from simian_army.results.summary_codes import ELIGIBLE, OPTED_IN
-from simian_army.results.workload_view import WorkloadView, describe_fault
 from simian_army.terminal import output
 from simian_army.terminal.kubectl.cluster import Cluster, printed
 from simian_army.terminal.workloads import print_conditions, print_plans, print_results

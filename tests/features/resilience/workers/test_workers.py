@@ -10,7 +10,7 @@ from simian_army.features.resilience.harness.messages import FAIL_OVER
 from simian_army.features.resilience.observations.lifecycle import Launcher
 from simian_army.features.resilience.planning.options import TestOptions
 from simian_army.features.resilience.workers.events import DISRUPTIONS
-from simian_army.results.record import RunRecord
+from simian_army.results.base.run_record import RunRecord
 from simian_army.results.resilience import dependency_table
 from simian_army.results.resilience.result import report_result
 from tests.features.resilience.workers.queue_world import EXITS, NEVER, Queue

@@ -13,7 +13,7 @@ from contextlib import suppress
 from functools import partial
 
 from simian_army.core.events.event import Phase
-from simian_army.results.model import qualified
+from simian_army.results.base.result import qualified
 from tests.real.harness.release import POLL, RUN_SECONDS, Release
 from tests.real.harness.report import Criterion
 from tests.real.harness.traffic import send_traffic

@@ -1,0 +1,119 @@
+"""Find the workloads that the counters in Prometheus measured during a fault, and those that were harmed."""
+
+from __future__ import annotations
+
+from collections.abc import Container
+
+from simian_army.core.evidence.fault_evidence import FaultEvidence
+from simian_army.core.evidence.real_work import RequestGap, UserRequests, WorkerProgress
+from simian_army.core.util.values import replace
+from simian_army.results.verdict.real_requests import is_covered, judge_requests
+
+HIDDEN_CALLER = "a caller in another namespace"
+"""Stands for the callers that a ``GameDay`` object's result may not name."""
+
+UNCOUNTED_OUTAGE: tuple[RequestGap, ...] = ("vanished traffic", "no ready pod")
+"""The gaps that point to an outage whose requests the proxy did not count."""
+
+INTERRUPTIONS: tuple[RequestGap, ...] = ("prometheus down", "missing scrape", "earlier fault", *UNCOUNTED_OUTAGE)
+"""The gaps of counters that usually measure their workload. Test requests to another route cannot fill them.
+
+If Prometheus is down, it is unknown what it usually measures, and doubt weakens a pass.
+"""
+
+
+def with_readiness(counted: UserRequests, without_ready_pod: Container[str]) -> UserRequests:
+    """Add a gap if a Service's workload had no ready pod at some time, and yet its counters show no unusual errors.
+
+    A proxy may count nothing for a Service without endpoints, and irregular traffic hides the missing requests.
+    This misses an outage of a Service that selects only some of the pods, such as a database's primary.
+    """
+    may_hide_outage = counted.gap in ("", "little traffic", "missing scrape")
+    looks_harmless = may_hide_outage and judge_requests(counted) in ("unchanged", "unproven")
+    return replace(counted, gap="no ready pod") if looks_harmless and counted.workload in without_ready_pod else counted
+
+
+def failing_services(evidence: FaultEvidence) -> list[UserRequests]:
+    """Return the Services whose real requests fail the fault."""
+    return [each for each in evidence.user_requests if judge_requests(each, _allowance(evidence)) == "failed"]
+
+
+def lossy_services(evidence: FaultEvidence) -> list[UserRequests]:
+    """Return the Services that lost real requests without failing the fault."""
+    return [each for each in evidence.user_requests if judge_requests(each, _allowance(evidence)) == "lost requests"]
+
+
+def inconclusive_services(evidence: FaultEvidence) -> list[UserRequests]:
+    """Return the Services whose errors may have another cause, or were not seen to end."""
+    return [each for each in evidence.user_requests if judge_requests(each, _allowance(evidence)) == "inconclusive"]
+
+
+def covered_services(evidence: FaultEvidence) -> list[UserRequests]:
+    """Return the Services that lost real requests only within an allowance or a tolerance."""
+    return [each for each in lossy_services(evidence) if is_covered(each, _allowance(evidence))]
+
+
+def stalled_workers(evidence: FaultEvidence) -> list[WorkerProgress]:
+    """Return the workers with a pod that made no progress after the fault."""
+    return [worker for worker in evidence.progress if worker.stalled]
+
+
+def measured_services(evidence: FaultEvidence) -> list[UserRequests]:
+    """Return the Services whose counters can earn their workload a plain pass."""
+    doubtful = doubtful_workloads(evidence)
+    return [each for each in evidence.user_requests if each.is_conclusive and each.workload not in doubtful]
+
+
+def doubtful_workloads(evidence: FaultEvidence) -> set[str]:
+    """Return the workloads that may have had an uncounted outage, which no other counter can rule out."""
+    return {each.workload for each in evidence.user_requests if each.gap in UNCOUNTED_OUTAGE or each.is_ambiguous}
+
+
+def interrupted_workloads(evidence: FaultEvidence) -> set[str]:
+    """Return the workloads whose counters usually measure them, but have a gap during the fault."""
+    if evidence.has_unread_counters:
+        return {workload.name for workload in evidence.workloads}
+    counters: list[UserRequests | WorkerProgress] = [*evidence.user_requests, *evidence.progress]
+    return {counter.workload for counter in counters if counter.gap in INTERRUPTIONS}
+
+
+def has_counters(evidence: FaultEvidence) -> bool:
+    """Return True if real requests or a worker's progress measured a workload."""
+    return bool(measured_services(evidence)) or any(not worker.gap for worker in evidence.progress)
+
+
+def measured_workloads(evidence: FaultEvidence) -> set[str]:
+    """Return the workloads whose test requests, real requests or progress were measured.
+
+    The empty name is among them if a probe from the configuration sent requests.
+    """
+    measured = {probe.workload for probe in evidence.probes if probe.requests}
+    measured.update(service.workload for service in measured_services(evidence))
+    measured.update(worker.workload for worker in evidence.progress if not worker.gap)
+    return measured
+
+
+def unmeasured_callers(evidence: FaultEvidence) -> tuple[str, ...]:
+    """Return the known callers that nothing measured."""
+    callers = {workload.name for workload in evidence.workloads if workload.role == "caller"}
+    hidden = [HIDDEN_CALLER] if evidence.has_hidden_callers else []
+    return *sorted(callers - measured_workloads(evidence)), *hidden
+
+
+def counter_name(counter: UserRequests | WorkerProgress) -> str:
+    """Return the name by which retests and write-offs refer to a counter. The ledger stores it, so do not reword it."""
+    if isinstance(counter, WorkerProgress):
+        return f"{counter.metric} of {counter.workload}"
+    if counter.is_from_balancer:
+        return f"requests to {counter.workload} through {counter.service}"
+    return f"{counter.counted_by} counter of Service {counter.service}"
+
+
+def _allowance(evidence: FaultEvidence) -> float:
+    """Return how many seconds' worth of requests the fault may cost a sound service."""
+    if evidence.criteria.cut_port:  # counters cannot tell that pod's errors from its siblings'
+        return evidence.hold
+    allowance = evidence.criteria.allowance or 0.0
+    if evidence.criteria.stays_in_service:  # after the allowance, callers may still lose up to half of their requests
+        return allowance + max(0.0, evidence.hold - allowance) / 2
+    return allowance
