@@ -61,7 +61,7 @@ def test_ci_runs_every_target_and_fails_with_any(tmp_path: Path, failing: str) -
     make.chmod(0o755)
     environment = {**os.environ, "PATH": f"{tmp_path}{os.pathsep}{os.environ['PATH']}"}
     result = subprocess.run([HOME / ".ci/run"], env=environment, capture_output=True, timeout=60, check=False)
-    assert sorted((tmp_path / "targets").read_text().split()) == sorted(["build/python", ".venv/.ready", *CI_TARGETS])
+    assert sorted((tmp_path / "targets").read_text().split()) == sorted([".venv/.ready", *CI_TARGETS])
     assert result.returncode == (1 if failing else 0)
 
 
