@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import threading
+import weakref
 from abc import ABC, abstractmethod
 from collections.abc import Iterator, Sequence
 from contextlib import AbstractContextManager, contextmanager, nullcontext, suppress
@@ -99,6 +100,8 @@ class Database(ABC):
         self._secrets = secrets
         self._idle: list[Connection] = []
         self._slots = threading.BoundedSemaphore(MAX_CONNECTIONS)
+        # A background read can end after `close`, and return its connection to the pool.
+        weakref.finalize(self, _close_all, self._idle).atexit = False
 
     @abstractmethod
     def connect(self) -> Connection:
@@ -144,9 +147,7 @@ class Database(ABC):
 
     def close(self) -> None:
         """Close the idle connections."""
-        with suppress(IndexError):  # the pool is empty
-            while True:
-                self._idle.pop().close()
+        _close_all(self._idle)
 
     @contextmanager
     def _transaction(self, *, write: bool = False) -> Iterator[Connection]:
@@ -254,6 +255,12 @@ _ADVICE = (
     ("terminating connection", _SERVER_GONE),
 )
 """Advice for database errors, keyed by a substring of the driver's message."""
+
+
+def _close_all(connections: list[Connection]) -> None:
+    with suppress(IndexError):  # the list is empty
+        while True:
+            connections.pop().close()
 
 
 def _add_advice(text: str) -> str:

@@ -27,7 +27,8 @@ from simian_army.ledger import attempts
 from simian_army.ledger.attempts import FaultHistory
 from simian_army.ledger.ledger import SqlLedger
 from simian_army.ledger.rows import add_hash
-from simian_army.ledger.sqlite import network_file_system
+from simian_army.ledger.sqlite import SqliteDatabase, network_file_system
+from simian_army.ledger.url import parse_url
 from tests.capabilities import needs_process_table
 from tests.ledger.places import KEY, NOW, File, Place, filled, intent, note, opened, verified
 
@@ -382,3 +383,12 @@ def test_a_new_file_has_the_tables_of_a_released_one(tmp_path: Path) -> None:
 def test_ledger_with_free_space_is_not_full(place: Place) -> None:
     with SqlLedger.open(place.url, KEY, head=place.head) as ledger:
         assert not ledger.database.is_full()
+
+
+def test_connection_of_a_read_that_outlasts_the_ledger_is_closed(tmp_path: Path) -> None:
+    database = SqliteDatabase(parse_url(f"sqlite:///{tmp_path}/simian.db"))
+    with database.read() as connection:
+        database.close()
+    del database
+    with pytest.raises(sqlite3.ProgrammingError, match="closed"):
+        connection.execute("SELECT 1")
