@@ -19,6 +19,7 @@ from simian_army.core.events.payloads.results import OutcomeData
 from simian_army.core.model.reasons import Code
 from simian_army.core.util.values import replace
 from simian_army.counters import waiting
+from simian_army.counters.request_reader import RequestReader
 from simian_army.engine.evidence import real_work
 from simian_army.measuring import sampling
 from simian_army.platforms.kubernetes.counted_workloads import PROGRESS, read_counted_workloads
@@ -375,7 +376,6 @@ def wait_for_hung_requests(app, name="evict"):
     """Evict a pod, and return the run once it waits only for the proxy's timeout."""
 
     def count_waiting():
-        """Every reading must be idle: skipping time during a read would make it time out."""
         started = [each.schedules for each in collections(app) if each.schedules]
         return sum(all(each.without_hangs for each in schedules) for schedules in started)
 
@@ -386,7 +386,10 @@ def wait_for_hung_requests(app, name="evict"):
 
 
 @pytest.fixture
-def patient_proxy(shop, prometheus):
+def patient_proxy(shop, prometheus, monkeypatch):
+    # Skipping time during a read would make it time out, and the executor's pools do not include these reads.
+    read_until = RequestReader._read_until
+    monkeypatch.setattr(RequestReader, "_read_until", lambda self, end, *rest: read_until(self, end + 1000, *rest))
     prometheus.proxy_timeout = "3m"
     configure(shop, prometheus)
 
