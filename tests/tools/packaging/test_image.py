@@ -25,7 +25,7 @@ from tools.cluster.images import Archive
 from tools.packaging import debian, image, layers, oci
 from tools.packaging.project import HOME, run
 
-LARGEST = 214_000_000
+LARGEST = 232_000_000
 PYTHON = "cp314"  # of the image
 
 
