@@ -150,9 +150,12 @@ def test_status_and_the_console_show_the_same_description(shop, app):
     facts = dict(pending.rows())
     assert (facts["requester"], facts["reason"]) == ("ada (kubectl, verified)", "ticket 99")
     with visiting(shop) as visitor:
-        outputs = [visitor.get("/").text, " ".join(as_operator(shop, "bob", "status").stdout.split())]
-    for text in (*facts.values(), f"approve {run}", f"revert {run}"):
-        assert [text in output for output in outputs] == [True, True], text
+        page = visitor.get("/")
+    status = " ".join(as_operator(shop, "bob", "status").stdout.split())
+    for text in (*facts.values(), f"approve {run}"):
+        assert [text in page.text, text in status] == [True, True], text
+    assert f"revert {run}" in status
+    assert run in page.buttons["Reject"]
 
 
 @pytest.mark.parametrize(("typed", "evicted"), [("y\n", 1), ("\n", 0), ("", 0)])
