@@ -9,6 +9,7 @@ import os
 import re
 import shutil
 import subprocess
+import sysconfig
 import tarfile
 import tempfile
 from collections.abc import Iterator, Mapping, Sequence
@@ -81,7 +82,10 @@ def add_layer(image: Archive, file: Path, contents: Mapping[str, bytes]) -> Arch
 def _shared_libraries(files: set[Path]) -> dict[str, Path]:
     """Return the libraries that the files link to, except those that are among the files."""
     binaries = [file for file in files if (file.suffix == ".so" or file.stat().st_mode & 0o100) and _is_elf(file)]
-    listing = subprocess.run(["ldd", *binaries], capture_output=True, text=True, check=False)  # fails for static ones
+    # An image has no ld.so.cache, so prefer the system's libraries to those that only this machine's cache names.
+    environment = os.environ | {"LD_LIBRARY_PATH": f"/lib/{sysconfig.get_config_var('MULTIARCH')}"}
+    # It fails for static programs.
+    listing = subprocess.run(["ldd", *binaries], env=environment, capture_output=True, text=True, check=False)
     names = map(os.path.normpath, re.findall(r"(/\S+) \(0x", listing.stdout))
     return {name: Path(name) for name in names if Path(name) not in files}
 
