@@ -429,12 +429,15 @@ class RunMeasurements(Struct):
     def take_over(self, run: Run, target: Target, ended: float) -> MeasuredRun | None:
         """Register a fault that ended before this process took over the run, and return the run if it is measured.
 
-        ``ended`` is when the fault ended, in monotonic seconds. The post-fault measurement is timed from then.
+        ``ended`` is when the fault ended, in monotonic seconds. The post-fault measurement follows the last such end.
         """
         with self._lock:
             if measured := self._runs.get(run.id):
+                if measured.ended is not None:
+                    measured.ended = max(measured.ended, ended)
+                elif measured.targets.keys() <= {target.id}:  # otherwise, another fault is still active
+                    measured.ended = ended
                 measured.targets.setdefault(target.id, target)
-                measured.ended = ended
                 measured.recovered = None
             return measured
 

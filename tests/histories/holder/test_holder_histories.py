@@ -53,6 +53,10 @@ def test_fault_that_begins_during_an_earlier_verdict_fails_alone():
     assert find_violations(simulation) == []
 
 
+def test_next_process_measures_until_after_the_last_fault_of_a_run():
+    assert Comparison(draw_restart(25007464)).disturbed.result("b") == "failed"
+
+
 def judged_at(simulation):
     (write,) = simulation.processes[0].ledger.outcomes
     return write.time
