@@ -269,7 +269,7 @@ def chain(first: str, link: str, count: int) -> str:
 @pytest.mark.parametrize(
     ("text", "problem"),
     [
-        pytest.param("a: " + "[" * 100_000 + "]" * 100_000, "nest", id="deep"),
+        pytest.param("a: " + "[" * 100_000 + "]" * 100_000, "maximum nesting depth", id="deep"),
         pytest.param(chain("[]", "[*]", 300), "nested", id="deep through aliases"),
         pytest.param(chain("{k: 1}", "{<<: [*, *]}", 40), "expands", id="merge keys"),
         pytest.param(chain("x" * 100_000, "[*, *]", 15), "expands", id="aliases of a long string"),

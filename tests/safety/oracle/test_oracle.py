@@ -237,7 +237,7 @@ def test_a_wrong_guard_is_shown_with_what_matters(tmp_path: Path) -> None:
 
 
 def test_the_rules_use_no_code_of_the_guards() -> None:
-    shared = "model.entities|model.targets|events.attempts|events.event|plugins.protocols"
+    shared = r"model\.(entities|targets)|events\.(attempts|event)|plugins\.protocols"
     theirs = re.compile(rf"^from (safety|config|scheduler|simian_army\.(?!core\.({shared}) ))", re.MULTILINE)
     for name in ("case", "rules", "blackouts", "budget"):
         assert not theirs.search((Path(__file__).parent / f"{name}.py").read_text()), name
