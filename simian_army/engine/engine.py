@@ -31,7 +31,7 @@ from simian_army.engine.last_check import SLOW_READ, find_counted_outage
 from simian_army.engine.measured_callers import expect_no_conflict
 from simian_army.engine.model import Candidates, CheckedFault, FiredRun, Neighbours
 from simian_army.engine.notes import add_notes
-from simian_army.engine.observe import is_followed, observe_effect
+from simian_army.engine.observe import await_effect, is_followed
 from simian_army.engine.prepare import prepare_fault
 from simian_army.engine.record import (
     record_dry_run,
@@ -282,7 +282,7 @@ class Engine(Value):
             return checked
         if not is_followed(context, fault):  # a slow, irreversible fault is observed in the background instead
             self.fault_holder.active.expect_effect(held)
-            if evidence := observe_effect(context, held, lambda: self.fault_holder.active.was_stopped(held)):
+            if evidence := await_effect(context, held, lambda: self.fault_holder.active.was_stopped(held)):
                 self.fault_holder.note_effect(held, evidence)
         return checked
 

@@ -28,7 +28,7 @@ from simian_army.engine.context import EngineContext
 from simian_army.engine.early_end import ConsentCheck, SleepDetector
 from simian_army.engine.extension import Extension, Hooks
 from simian_army.engine.momentary import end_of_momentary
-from simian_army.engine.observe import EffectCheck, is_followed
+from simian_army.engine.observe import EffectCheck, is_followed, record_effect
 from simian_army.engine.open_fault import OpenFault
 from simian_army.engine.outbox import LedgerRetries, Outbox
 from simian_army.engine.revert import FaultUpdate, batches, is_first_revert, restore_first, revert_batch, update_of
@@ -189,6 +189,11 @@ class FaultHolder:
 
     def note_effect(self, held: HeldFault, evidence: Evidence) -> None:
         """Record whether a newly injected fault had its intended effect. If not, its outcome is inconclusive."""
+        # The ledger comes last, because the fault may be reverted during that write.
+        self._update_effect(held, evidence)
+        record_effect(self.context, held, evidence)
+
+    def _update_effect(self, held: HeldFault, evidence: Evidence) -> None:
         if evidence.holds:
             self.evidence.note_effect(held)
         with self.active.lock:

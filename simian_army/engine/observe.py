@@ -39,8 +39,8 @@ faults, it skips some effect checks to stay within this limit.
 """
 
 
-def observe_effect(context: EngineContext, held: HeldFault, was_stopped: Callable[[], bool]) -> Evidence | None:
-    """Wait for a newly injected fault to take effect, record whether it did, and return the evidence.
+def await_effect(context: EngineContext, held: HeldFault, was_stopped: Callable[[], bool]) -> Evidence | None:
+    """Wait for a newly injected fault to take effect, and return the last observation.
 
     Return None if the fault is stopped before its effect is seen, or if its injection outlasted its duration, because a
     reverted fault looks like one that had no effect. Also return None if this process starts shutting down, so that the
@@ -68,7 +68,16 @@ def observe_effect(context: EngineContext, held: HeldFault, was_stopped: Callabl
         if not latest.holds and _is_time_over(context, held):
             break  # the revert may have caused this, so use the previous observation
         evidence = latest
-    return _conclude(context, held, evidence, was_stopped)
+    return None if not evidence.holds and was_stopped() else evidence
+
+
+def record_effect(context: EngineContext, held: HeldFault, evidence: Evidence) -> None:
+    """Record an observation as OBSERVED or NO_EFFECT, unless the fault has ended, and so may have had an effect."""
+    if evidence.ending and not evidence.holds:
+        return
+    phase = Phase.OBSERVED if evidence.holds else Phase.NO_EFFECT
+    data = EffectData(fault=context.kinds[held.fault.kind].name, detail=evidence.detail)
+    context.ledger.append(context.event_factory.create(phase, held.run, held.fault.target, data))
 
 
 class EffectCheck(Struct):
@@ -104,21 +113,6 @@ class EffectCheck(Struct):
         if comes_late:
             data = EffectData(fault=held.fault.kind, detail=evidence.detail)
             self.write(self.context.event_factory.create(Phase.OBSERVED, held.run, held.fault.target, data))
-
-
-def _conclude(
-    context: EngineContext, held: HeldFault, evidence: Evidence, was_stopped: Callable[[], bool]
-) -> Evidence | None:
-    """Record the last observation as OBSERVED or NO_EFFECT, unless the fault's end explains a missing effect."""
-    if not evidence.holds and was_stopped():
-        return None
-    if not evidence.holds and evidence.ending:
-        return evidence  # the fault has already ended, so record no NO_EFFECT: it may have had one
-
-    phase = Phase.OBSERVED if evidence.holds else Phase.NO_EFFECT
-    data = EffectData(fault=context.kinds[held.fault.kind].name, detail=evidence.detail)
-    context.ledger.append(context.event_factory.create(phase, held.run, held.fault.target, data))
-    return evidence
 
 
 def _is_time_over(context: EngineContext, held: HeldFault) -> bool:

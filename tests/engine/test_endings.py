@@ -10,7 +10,7 @@ from simian_army.core.model.entities import ABORTED, BROKEN, COMPLETED, Evidence
 from simian_army.core.model.reasons import NO_REASON, Code, Reason
 from simian_army.core.util.values import replace
 from simian_army.engine.hold import CONSENT_EVERY
-from simian_army.engine.observe import observe_effect
+from simian_army.engine.observe import await_effect
 from simian_army.engine.open_fault import OpenFault
 from simian_army.results.base.run_record import TIME_IS_OVER
 from tests.engine.fakes import HolderSetup, Lever
@@ -85,7 +85,7 @@ def test_an_effect_that_comes_after_its_time_limit_is_recorded() -> None:
     holder = setup.fault_holder()
     held = setup.inject()
     holder.hold(held)
-    missing = observe_effect(holder.context, held, lambda: False)
+    missing = await_effect(holder.context, held, lambda: False)
     assert missing
     holder.note_effect(held, missing)
     kind.seen = Evidence(holds=True, detail="running")

@@ -15,7 +15,7 @@ from simian_army.core.model.reasons import NO_REASON, Code, Reason
 from simian_army.core.util.errors import LedgerError, PlatformError, Refused
 from simian_army.core.util.values import replace
 from simian_army.engine.hold import FaultHolder
-from simian_army.engine.observe import EFFECT_TIMEOUT, LONGEST_SHUTDOWN, observe_effect
+from simian_army.engine.observe import EFFECT_TIMEOUT, LONGEST_SHUTDOWN, await_effect
 from simian_army.engine.open_fault import MAX_UNCHECKED, OpenFault
 from simian_army.engine.revert import BACKOFF, STUCK_AFTER, UNDER_WAY_LIMIT
 from tests.engine.fakes import FakeClock, FakeWatchdog, HolderSetup, Lever
@@ -103,9 +103,30 @@ def test_a_fault_that_is_stopped_before_its_effect_was_seen_proves_nothing() -> 
     fault_holder.active.expect_effect(held)
     fault_holder.end(held.run.id, "the steady state is violated")
     fault_holder.tick()
-    assert observe_effect(fault_holder.context, held, lambda: fault_holder.active.was_stopped(held)) is None
+    assert await_effect(fault_holder.context, held, lambda: fault_holder.active.was_stopped(held)) is None
     assert setup.ledger.phases() == ["reverted"], "and not no_effect, which the revert looks like"
     assert setup.ledger.events[0].data["inconclusive"] == "the fault ended before its effect was observed"
+
+
+def test_revert_during_the_write_of_the_effect_leaves_no_doubt(monkeypatch: pytest.MonkeyPatch) -> None:
+    setup = HolderSetup()
+    fault_holder = setup.fault_holder()
+    held = setup.inject(hold=6)
+    fault_holder.hold(held)
+    fault_holder.active.expect_effect(held)
+    append = setup.ledger.append
+
+    def append_until_the_deadline(*events):
+        monkeypatch.undo()
+        append(*events)
+        setup.clock.ticks = held.until
+        fault_holder.tick()
+
+    monkeypatch.setattr(setup.ledger, "append", append_until_the_deadline)
+    fault_holder.note_effect(held, Evidence(holds=True, detail="pulled"))
+
+    assert setup.ledger.phases() == ["observed", "reverted"]
+    assert "inconclusive" not in setup.ledger.events[1].data
 
 
 @dataclass
@@ -125,7 +146,7 @@ def test_what_the_revert_left_is_not_told_as_the_reason_for_no_effect() -> None:
     setup = HolderSetup()
     held = setup.inject(hold=6)
     setup.kind = SlowLever(clock=setup.clock, until=held.until)
-    seen = observe_effect(setup.fault_holder().context, held, lambda: False)
+    seen = await_effect(setup.fault_holder().context, held, lambda: False)
     assert seen
     assert seen.detail == "it still shuts down"
 
@@ -135,7 +156,7 @@ def test_fault_that_expires_during_its_injection_is_not_said_to_have_no_effect()
     held = setup.inject(hold=6)
     setup.kind = SlowLever(clock=setup.clock, until=held.until)
     setup.clock.ticks = held.until  # as in a drain that evicts until its deadline
-    assert observe_effect(setup.fault_holder().context, held, lambda: False) is None
+    assert await_effect(setup.fault_holder().context, held, lambda: False) is None
     assert "no_effect" not in setup.ledger.phases()
 
 
@@ -248,7 +269,7 @@ def test_an_effect_may_come_late_but_a_fault_without_any_ends(comes: bool) -> No
         fault_holder.tick()
         setup.clock.advance(1)
     if comes:
-        assert setup.ledger.phases() == ["observed"]
+        assert setup.ledger.phases() == ["no_effect", "observed"]
     else:
         assert end_reason(setup) == "the fault had no effect: looked at"
 
@@ -312,7 +333,7 @@ def test_lost_lease_shortens_the_wait_for_the_effect(lease: float, waited: float
     context = replace(setup.fault_holder().context, lease=SimpleNamespace(seconds_left=lambda: lease))
     started = setup.clock.ticks
 
-    observe_effect(context, held, lambda: False)
+    await_effect(context, held, lambda: False)
 
     assert setup.clock.ticks - started == waited
 

@@ -32,7 +32,7 @@ from simian_army.core.util.times import TimeForm, format_time
 from simian_army.engine.context import EngineContext
 from simian_army.engine.hold import FaultHolder
 from simian_army.engine.in_flight import InFlight
-from simian_army.engine.observe import EFFECT_TIMEOUT, observe_effect
+from simian_army.engine.observe import EFFECT_TIMEOUT, await_effect
 from simian_army.engine.open_fault import undone_reason
 from simian_army.extensions.restarts.health import CallerHealth
 from simian_army.extensions.restarts.measurable import opt_in_denial
@@ -129,7 +129,7 @@ class CallerRestarts(Struct):
             return
         state.revert.unconfirmed_start = None
         self.holder.write(create_event(Phase.DELAYED, held.run, held.fault.target, data))
-        if evidence := observe_effect(self.context, held, self._is_ending):
+        if evidence := await_effect(self.context, held, self._is_ending):
             self.holder.note_effect(held, evidence)
 
     def _move_back(self) -> None:

@@ -128,7 +128,6 @@ class Process:
                     return
                 holder.active.expect_effect(held)
                 clock.sleep(min(plan.observing, plan.hold / 2 or inf))
-                self._record(Phase.OBSERVED, held)
                 holder.note_effect(held, Evidence(holds=True, detail="in effect"))
 
     def _record(self, phase: Phase, held: HeldFault, data=None) -> None:
