@@ -241,21 +241,33 @@ class FaultTracker:
         for run in self.measurements.runs():
             self.measurements.stop(run, why)
             self._conclude_if_abandoned(run, self._of_run(run))
-        for faults in self._batches():
-            if faults[0].probes is None or faults[0].probes.conclusion:
+        for tracked in self._in_stage("active", "recovering"):
+            tracked.recovery = self.recovery.cut_short(tracked, Reason(Code.SHUTDOWN, why))
+
+        batches = self._concluded_batches()
+        while batches:  # judging takes time, in which a pod may crash that the next process could not date
+            crashed = self._with_crashes()
+            for faults in batches:
                 self._judge_at_exit(faults, why, has_successor=has_successor)
+            newly_crashed = self._with_crashes() - crashed
+            batches = [faults for faults in self._concluded_batches() if newly_crashed.intersection(faults)]
+
         if self.counters:  # after a reload, their threads would keep reading for the faults that were handed over
             for tracked in self._in_stage("recovering", "collecting"):
                 self.counters.release(tracked)
         self.pods.close()
+
+    def _concluded_batches(self) -> list[list[TrackedFault]]:
+        return [faults for faults in self._batches() if faults[0].probes is None or faults[0].probes.conclusion]
+
+    def _with_crashes(self) -> set[TrackedFault]:
+        return {tracked for tracked in self.active.tracked() if self.pods.has_crashes(tracked.key)}
 
     def _judge_at_exit(self, faults: Sequence[TrackedFault], why: str, *, has_successor: bool) -> None:
         """Judge faults on the evidence so far. Store every failure, because its evidence may not outlive us."""
         outcomes = dict[TrackedFault, AuditEvent]()
         for tracked in faults:
             is_due = tracked.is_complete or (tracked.stage == "collecting" and not has_successor)
-            if tracked.stage != "collecting":
-                tracked.recovery = self.recovery.cut_short(tracked, Reason(Code.SHUTDOWN, why))
             if tracked.waits_for - {"probes"}:  # the probes report their own gap
                 tracked.gap = f"{why} before all evidence had been read"
             outcome = self._decide(tracked, may_retry=False)

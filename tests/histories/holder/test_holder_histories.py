@@ -57,6 +57,10 @@ def test_next_process_measures_until_after_the_last_fault_of_a_run():
     assert Comparison(draw_restart(25007464)).disturbed.result("b") == "failed"
 
 
+def test_crash_while_a_stopping_process_judges_another_fault_is_stored():
+    assert Comparison(draw_restart(26012203)).violations() == []
+
+
 def judged_at(simulation):
     (write,) = simulation.processes[0].ledger.outcomes
     return write.time
