@@ -93,7 +93,7 @@ def independent_length(differences: Series, caution: float = 0.0) -> int:
     Correlated samples carry less information than independent ones, which makes noise look like a regression.
     ``caution`` is the number of standard errors to add to the estimated autocorrelation.
     """
-    correlation = _resemblance(differences)
+    correlation = autocorrelation(differences)
     if correlation is None:
         return 1
     correlation += caution / math.sqrt(len(differences))
@@ -105,8 +105,8 @@ def independent_length(differences: Series, caution: float = 0.0) -> int:
     return math.ceil((1 + correlation) / (1 - correlation))
 
 
-def _resemblance(differences: Series) -> float | None:
-    """Return the lag-1 autocorrelation, or None if all samples are equal."""
+def autocorrelation(differences: Series, negligible: float = 0.0) -> float | None:
+    """Return the lag-1 autocorrelation, or None if the samples' relative sum of squares is at most ``negligible``."""
     present = [value for value in differences if value is not None]
     scale = max(map(abs, present), default=0)
     if not scale:
@@ -115,7 +115,9 @@ def _resemblance(differences: Series) -> float | None:
     mean = sum(value / scale for value in present) / len(present)
     deviations = [0.0 if value is None else value / scale - mean for value in differences]
     total = sum(map(operator.mul, deviations, deviations, strict=True))
-    return float(sum(map(operator.mul, deviations, deviations[1:], strict=False)) / total) if total else None
+    if total <= negligible:
+        return None
+    return float(sum(map(operator.mul, deviations, deviations[1:], strict=False)) / total)
 
 
 def describe(metric: Metric, found: Interval, allowed: float, samples: int) -> str:

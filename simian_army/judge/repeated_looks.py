@@ -15,7 +15,6 @@ No state is kept between checks: the same samples give the same result.
 from __future__ import annotations
 
 import math
-import operator
 from collections.abc import Sequence
 from itertools import pairwise
 from statistics import median
@@ -23,7 +22,14 @@ from statistics import median
 from simian_army.core.util.text import decimal_text
 from simian_army.core.util.values import replace
 from simian_army.judge.conclusions import OVERCONFIDENCE, MetricConclusion, conclude_metric
-from simian_army.judge.differences import describe_change, difference, differences_in, is_number, margin
+from simian_army.judge.differences import (
+    autocorrelation,
+    describe_change,
+    difference,
+    differences_in,
+    is_number,
+    margin,
+)
 from simian_army.judge.episodes import find_episode
 from simian_army.judge.judge import judgement
 from simian_army.judge.model import Judgement, Metric, MetricResult, MetricStatus, Rules, Series
@@ -154,13 +160,9 @@ def _past_limit(metric: Metric, new: Series) -> float | None:
 def _independent_count(values: Sequence[float]) -> float:
     """Return the effective sample size, given the values' lag-1 autocorrelation."""
     count = len(values)
-    scale = max(map(abs, values)) or 1.0
-    mean = sum(value / scale for value in values) / count
-    deviations = [value / scale - mean for value in values]
-    total = sum(map(operator.mul, deviations, deviations, strict=True))
-    if total < 1e-18:
+    alike = autocorrelation(values, negligible=1e-18)  # less is a rounding error
+    if alike is None:
         return count
-    alike = sum(map(operator.mul, deviations, deviations[1:], strict=False)) / total
     alike = min(max(alike + (1 + 3 * alike) / count, 0.0), MOST_ALIKE)  # corrects the small-sample bias
     return float(count * (1 - alike) / (1 + alike))
 
