@@ -28,14 +28,15 @@ MIRROR = "http://deb.debian.org"
 OLD_VERSIONS = "http://snapshot.debian.org/archive"
 """The archive of versions that the mirror has dropped, with paths of the form ARCHIVE/TIME/PATH."""
 
-RELEASE = "forky"  # the first with Python 3.14
+PYTHON = "3.14"
+RELEASE = "forky"  # the first with that Python
 SUITES = (f"debian {RELEASE}", f"debian {RELEASE}-updates", f"debian-security {RELEASE}-security")
 KEYS = "/usr/share/keyrings/debian-archive-keyring.gpg"
 ARCHITECTURES = ("amd64", "arm64")
 PACKAGES = (
     "base-files", "ca-certificates", "gcc-16-base", "libbz2-1.0", "libc6", "libexpat1", "libffi8", "libgcc-s1",
-    "liblzma5", "libpython3.14-minimal", "libpython3.14-stdlib", "libsqlite3-0", "libssl3t64", "libstdc++6", "libuuid1",
-    "libzstd1", "python3.14-minimal", "zlib1g",
+    "liblzma5", f"libpython{PYTHON}-minimal", f"libpython{PYTHON}-stdlib", "libsqlite3-0", "libssl3t64", "libstdc++6",
+    "libuuid1", "libzstd1", f"python{PYTHON}-minimal", "zlib1g",
     "iproute2", "libbpf1", "libcap2", "libelf1t64", "libgmp10", "libjansson4", "libmnl0", "libnftables1", "libnftnl11",
     "libxtables12",
 )  # fmt: skip

@@ -17,9 +17,10 @@ from tools.packaging import debian, oci, project
 from tools.packaging.project import run, uv
 
 MACHINES = {"amd64": "x86_64", "arm64": "aarch64"}
-SITE = "usr/local/lib/python3.14/dist-packages"
+PYTHON = f"python{debian.PYTHON}"
+SITE = f"usr/local/lib/{PYTHON}/dist-packages"
 CERTIFICATES = "etc/ssl/certs/ca-certificates.crt"
-COMMAND = "#!/usr/bin/python3.14\nimport sys\nfrom simian_army.cli import main\nsys.exit(main())\n"
+COMMAND = f"#!/usr/bin/{PYTHON}\nimport sys\nfrom simian_army.cli import main\nsys.exit(main())\n"
 RUN = {
     "User": "65532:65532",
     "Env": [
@@ -108,7 +109,7 @@ def write_system(root: Path, architecture: str) -> None:
     bundle.write_text("".join(file.read_text() for file in sorted(authorities.rglob("*.crt"))))
     shutil.rmtree(authorities)
     for name in ("python", "python3"):
-        (root / "usr/bin" / name).symlink_to("python3.14")
+        (root / "usr/bin" / name).symlink_to(PYTHON)
     (root / "etc/passwd").write_text("simian:x:65532:65532::/tmp:/sbin/nologin\n")
     (root / "tmp").mkdir()
 
@@ -132,8 +133,8 @@ def _write_project(root: Path, wheel: Path) -> None:
 
 
 def _unpack_wheels(root: Path, *words: str) -> None:
-    flags = ("--no-deps", "--only-binary=:all:", "--no-installer-metadata", "--link-mode=copy", "--python-version=3.14")
-    uv("pip", "install", *flags, f"--target={root / SITE}", *words)
+    flags = ("--no-deps", "--only-binary=:all:", "--no-installer-metadata", "--link-mode=copy")
+    uv("pip", "install", *flags, f"--python-version={debian.PYTHON}", f"--target={root / SITE}", *words)
     shutil.rmtree(root / SITE / "bin", ignore_errors=True)  # commands that name this machine's Python
     for record in (root / SITE).glob("*.dist-info/RECORD"):
         lines = record.read_text().splitlines(keepends=True)
@@ -144,7 +145,7 @@ def _write_layers(own: Path, *trees: Path) -> None:
     """Write each folder in ``trees`` as a layer beside it. The Python in the tree ``own`` does it."""
     (loader,) = own.glob("system/usr/lib*/ld-linux-*")
     (libraries,) = own.glob("system/usr/lib/*-linux-gnu")
-    python = (loader, "--library-path", libraries, own / "system/usr/bin/python3.14", "-BP")
+    python = (loader, "--library-path", libraries, own / "system/usr/bin" / PYTHON, "-BP")
     environment = {
         "PYTHONHOME": str(own / "system/usr"),
         "PYTHONPATH": str(own / "dependencies" / SITE),
