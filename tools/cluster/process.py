@@ -2,14 +2,22 @@
 
 from __future__ import annotations
 
+import fcntl
 import os
 import random
 import socket
 import subprocess
 import sys
+import tempfile
 from collections.abc import Sequence
 from contextlib import suppress
+from functools import cache
 from pathlib import Path
+
+PORTS = range(12_000, 20_000)
+"""Below the ports that `simian test` gives to local services, and those that the kernel gives to connections."""
+
+_reserved = set[int]()
 
 # The kernel kills the part when its parent exits for any reason. The setting survives exec.
 DIE_WITH_PARENT = """
@@ -74,15 +82,22 @@ class Part:
 
 
 def free_port() -> int:
-    """Return a port on 127.0.0.1 that nobody listens on.
+    """Return an unused port on 127.0.0.1, and reserve it until this process exits.
 
-    It is below the range that the kernel hands out to outgoing connections, and each worker has a range of its own: a
-    port that is free now is bound only later.
+    The port is bound only later, so no other call returns it, in this process or another.
     """
-    worker = os.environ.get("PYTEST_XDIST_WORKER", "").removeprefix("gw")
-    first = 20_000 + 1000 * (int(worker) % 9 + 1 if worker.isdigit() else 0)
-    for port in random.sample(range(first, first + 1000), 200):
+    for port in random.sample(PORTS, 200):
+        if port in _reserved:
+            continue
         with suppress(OSError), socket.socket() as probe:
+            fcntl.lockf(_reservations(), fcntl.LOCK_EX | fcntl.LOCK_NB, 1, port)
+            _reserved.add(port)
             probe.bind(("127.0.0.1", port))
             return port
-    raise OSError(f"no free port above {first} on 127.0.0.1")
+    raise OSError(f"no free port in {PORTS} on 127.0.0.1")
+
+
+@cache
+def _reservations() -> int:
+    """Open the file in which a lock on byte N reserves port N. Closing it would release all of this process's locks."""
+    return os.open(Path(tempfile.gettempdir(), f"simian-test-ports-{os.getuid()}"), os.O_CREAT | os.O_WRONLY, 0o600)
