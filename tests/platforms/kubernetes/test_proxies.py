@@ -15,6 +15,7 @@ import pytest
 from simian_army.core.model.entities import Target
 from simian_army.core.util.clock import SystemClock
 from simian_army.core.util.errors import ConfigError, PlatformError, Unknown
+from simian_army.platforms.kubernetes import transport
 from simian_army.platforms.kubernetes.exec import run
 from simian_army.platforms.kubernetes.platform import Kubernetes
 from simian_army.platforms.kubernetes.settings import ClusterSettings
@@ -25,7 +26,7 @@ from tests.platforms.kubernetes.stub import namespace, pod
 from tests.refusing import refusing_port
 from tests.stub_server import Answer, Reply, Request, StubServer, close, serving
 from tools.cluster.trust import Authority
-from tools.cluster.waiting import pause
+from tools.cluster.waiting import BUSY, pause
 
 WEB = Target("kubernetes", "pod", "uid-shop-web", "web", "shop", "", None, {})
 Connect = Callable[..., closing[Kubernetes]]
@@ -157,7 +158,9 @@ def test_nothing_is_sent_to_a_server_with_another_certificate(
 
 @pytest.mark.slow
 @pytest.mark.parametrize("kind", PROXIES)
-def test_a_proxy_that_refuses_or_hangs_is_named_and_nothing_was_changed(kind: str, connect: Connect) -> None:
+def test_a_proxy_that_refuses_or_hangs_is_named_and_nothing_was_changed(
+    kind: str, connect: Connect, monkeypatch: pytest.MonkeyPatch
+) -> None:
     def problem(port: int, timeout: float) -> str:
         with connect(f"{kind}://ann:secret@127.0.0.1:{port}", timeout=timeout) as cluster:
             for change in (lambda: cluster.delete(WEB), lambda: cluster.run(WEB, "app", ["sync"], 5)):
@@ -171,9 +174,10 @@ def test_a_proxy_that_refuses_or_hangs_is_named_and_nothing_was_changed(kind: st
         assert f"through the proxy {kind}://127.0.0.1:{port}" in text
         assert "refused" in text
     with socket.create_server(("127.0.0.1", 0)) as silent:
+        monkeypatch.setattr(transport, "CONNECT_TIMEOUT", 2 * BUSY)  # only the configured timeout can end the wait
         start = SystemClock().monotonic()
         assert "timed out" in problem(silent.getsockname()[1], 0.2)
-        assert SystemClock().monotonic() - start < 2
+        assert SystemClock().monotonic() - start < BUSY
 
 
 def test_a_proxy_that_does_not_know_us_says_so(connect: Connect) -> None:

@@ -5,13 +5,15 @@ from __future__ import annotations
 import shlex
 import threading
 from collections.abc import Callable
-from typing import Any
+from contextlib import ExitStack
 
 import pytest
+from structlog.testing import capture_logs
 
 from simian_army.cli import revert as revert_command
 from simian_army.core.events.event import Phase
 from simian_army.core.model.marks import ABOUT
+from simian_army.monitoring.kubernetes_events.writer import EventWriter
 from simian_army.report.runs import read_run
 from tests.stories.shop import (
     CORDON_NODES,
@@ -27,7 +29,7 @@ from tests.stories.shop import (
     running_agent,
     workload,
 )
-from tools.cluster.waiting import until
+from tools.cluster.waiting import BUSY, until
 
 KINDS = {"deployment": "Deployment", "node": "Node"}
 
@@ -104,32 +106,34 @@ def test_a_run_on_thirty_pods_tells_each_workload_once(shop: Shop) -> None:
 
 
 @pytest.mark.slow
-@pytest.mark.parametrize("answer", ["forbidden", "hangs"])
-def test_faults_begin_and_end_as_quickly_without_events(
-    shop: Shop, answer: str, monkeypatch: pytest.MonkeyPatch, capsys: pytest.CaptureFixture[str]
-) -> None:
+def test_revert_does_not_wait_for_an_event(shop: Shop, monkeypatch: pytest.MonkeyPatch) -> None:
     shop.configure(CORDON_NODES)
-    release = threading.Event()
-    served = shop.server.answer
+    is_writing = threading.Event()
+    may_finish = threading.Event()
 
-    def without_events(request: Any) -> Any:
-        if not request.path.endswith("/events"):
-            return served(request)
-        if answer == "hangs":
-            release.wait(30)
-        return 403, {"kind": "Status", "message": "events is forbidden"}
+    def hang(*_: object) -> None:
+        is_writing.set()
+        may_finish.wait()
 
-    monkeypatch.setattr(shop.server, "answer", without_events)
-    with shop.app() as app:
-        started = app.context.clock.monotonic()
+    monkeypatch.setattr(EventWriter, "_write", hang)
+    with shop.app() as app, ExitStack() as cleanup:
+        cleanup.callback(may_finish.set)
+        run_monkey(app, "nodes")
+        assert is_writing.wait(BUSY)
+        assert shop.cordoned() == ["node-a"]
+        revert_all(app)
+        assert shop.cordoned() == []
+
+
+@pytest.mark.slow
+def test_forbidden_events_are_logged_and_stop_no_fault(shop: Shop) -> None:
+    shop.configure(CORDON_NODES)
+    with shop.refusing("/events"), capture_logs() as logs, shop.app() as app:
         run_monkey(app, "nodes")
         assert shop.cordoned() == ["node-a"]
         revert_all(app)
         assert shop.cordoned() == []
-        assert app.context.clock.monotonic() - started < 10
-        if answer == "forbidden":
-            until("the log to say so", lambda: "cannot write Kubernetes Events" in capsys.readouterr().err, 20)
-        release.set()
+        until("the warning", lambda: any(log["event"] == "cannot write Kubernetes Events" for log in logs), BUSY)
     assert told(shop) == {}
 
 
