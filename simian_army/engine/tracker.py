@@ -300,6 +300,7 @@ class FaultTracker:
         happened_at = None if self.active.is_reversible(held) else held.until
         tracked.probes = self.measurements.follow(held.run.id, held.fault.target, happened_at)
         if tracked.open and tracked.open.is_adopted:
+            tracked.is_adopted = True
             tracked.horizon = self._find_horizon(held)
         tracked.pods = self.pods.start(held, tracked.horizon)
 
@@ -351,6 +352,7 @@ class FaultTracker:
         for intent, end in abandoned:
             pending, result = self.recovery.take_over(intent, end)
             tracked = self.active.track(pending.run, pending.fault)
+            tracked.is_adopted = True
             tracked.recovery = result or pending
             tracked.probes = self.measurements.take_over(pending.run, pending.fault.target, pending.since)
             if pending.fault.kind in self.context.kinds and not (result and result.is_stuck):

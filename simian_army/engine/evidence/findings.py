@@ -78,13 +78,14 @@ class PodEvidence(Value):
 class RealWork(Value):
     """The counts from Prometheus for one fault, and which of those workloads are ``callers``.
 
-    ``gap`` is set if it is not even known which Services and workers to read.
+    ``gap`` is set if it is not even known which Services and workers to read. ``doubt`` is why the fault cannot pass.
     """
 
     requests: tuple[UserRequests, ...] = ()
     progress: tuple[WorkerProgress, ...] = ()
     callers: frozenset[str] = frozenset()
     gap: str = ""
+    doubt: str = ""
 
     @property
     def workloads(self) -> list[str]:

@@ -59,6 +59,8 @@ A read covers up to an hour of raw samples, so reading all of a zone's Services 
 UNREAD = "real requests and workers' progress: the run finished before they could be read"
 """Names no error, because a GameDay object's result must reveal nothing about other namespaces."""
 
+UNREAD_AFTER_RESTART = "the counters could not be read after a restart or a configuration reload"
+
 
 class Reading(Value):
     """Reads the counters of one Service or worker.
@@ -226,13 +228,21 @@ class RealWorkWatch(Struct):
         Clearly too many errors fail the fault. Errors that were not seen to end, or a worker that was not seen to make
         progress again, make it inconclusive. Otherwise, a gap only means that the Service was not measured, and the
         fault can still pass on its other evidence: as `passed (unmeasured)`, if no other requests were measured.
+
+        An adopted fault cannot pass without a successful read, because a killed process may have counted errors.
         """
         if not self._has_counters(tracked):
             return findings
         collection = tracked.find(CounterCollection)
-        if collection is None or collection.plan is None:
-            return replace(findings, work=RealWork(gap=UNREAD))
-        return replace(findings, work=RealWork(collection.requests, collection.progress, collection.plan.callers))
+        if collection and collection.plan:
+            work = RealWork(collection.requests, collection.progress, collection.plan.callers)
+        else:
+            work = RealWork(gap=UNREAD)
+
+        gaps = {count.gap for count in work.requests} | {count.gap for count in work.progress}
+        if tracked.is_adopted and (work.gap or "prometheus down" in gaps):
+            work = replace(work, doubt=UNREAD_AFTER_RESTART)
+        return replace(findings, work=work)
 
     def release(self, tracked: TrackedFault) -> None:
         if collection := tracked.find(CounterCollection):

@@ -35,6 +35,7 @@ class TrackedFault(Struct, eq=False):
     - ``is_observing``: the engine is still checking its effect. ``has_effect``: this process has seen that effect.
     - ``has_failed``: a source has seen harm, so the others may wait less.
     - ``failures``: the workloads and probes that have failed, and which other run may be the cause.
+    - ``is_adopted``: another process injected it, and may have died with evidence that it had not stored.
     - ``horizon``: set if the fault was taken over after its recovery. Harm after this time is not blamed on it.
 
     ``gap`` is why the sources could not be awaited, and ``poll_errors`` counts how often each has raised. The last step
@@ -55,6 +56,7 @@ class TrackedFault(Struct, eq=False):
     has_effect: bool = False
     has_failed: bool = False
     failures: dict[str, NoticedFailure] = field(default_factory=dict)
+    is_adopted: bool = False
     horizon: datetime | None = None
 
     gap: str = ""

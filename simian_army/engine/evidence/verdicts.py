@@ -52,7 +52,7 @@ class Verdicts(Value):
             collected.evidence,
             workloads=self._with_member(ended.fault, workloads),
             has_hidden_callers=_has_hidden_callers(run, collected),
-            measurement_gap=collected.evidence.measurement_gap or tracked.gap,
+            measurement_gap=collected.evidence.measurement_gap or tracked.gap or findings.work.doubt,
         )
         evidence = _with_cloud(evidence, findings.cloud)
         evidence = self._with_shared_failures(tracked, evidence, findings)

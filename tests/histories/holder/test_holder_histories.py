@@ -116,6 +116,17 @@ def test_unread_counters_earn_no_pass(interruption, result):
     assert simulate(history).result("a") == result
 
 
+def test_killed_process_may_have_counted_the_errors_that_its_successor_cannot_read():
+    assert Comparison(draw_restart(27002845)).disturbed.result("b") == "inconclusive"
+
+
+@pytest.mark.parametrize(("interruption", "result"), [("", "passed"), ("kill", "inconclusive")])
+def test_only_a_restart_makes_a_prometheus_outage_inconclusive(interruption, result):
+    fault = PlannedFault("a", recovers=10)
+    history = History((fault,), has_counters=True, failing={"counters": 1}, interruption=interruption, interrupted_at=5)
+    assert simulate(history).result("a") == result
+
+
 @pytest.mark.parametrize(("recovers", "result"), [(20, "inconclusive"), (inf, "failed")])
 def test_new_leader_follows_an_eviction_whose_measurements_were_lost(recovers, result):
     fault = PlannedFault("a", recovers=recovers)
