@@ -70,7 +70,8 @@ class Run:
 
     def first_bad_sample(self) -> float:
         """Return the time of the first failing sample of a steady-state probe."""
-        measured = [measurement_of(event.data) for event in self.events if event.phase is Phase.MEASURED]
+        events = [event for event in self.events if event.phase is Phase.MEASURED]
+        measured = [measurement_of(event.data) for event in events if "probe" in event.data]
         return min(sample.at for found in measured for sample in found.samples if sample.fine is False)
 
 
