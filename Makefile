@@ -93,8 +93,8 @@ quick: .venv/.ready ## run the tests of registries and tables, the engine, the g
 test: .venv/.ready ## run the tests that need only Python, except the slow ones and the crash tests
 	@$(PYTEST) -n $(WORKERS) --dist=worksteal $(NO_PROPERTIES) -m "not real and not crash and not slow"
 
-# these tests wait for two thirds of their time, so four workers would leave a core idle
-test-slow: WORKERS = 6
+# these tests wait for most of their time, so four workers would leave the cores partly idle
+test-slow: WORKERS = 5
 test-slow: .venv/.ready ## run the slow and exhaustive tests that need only Python
 	@$(PYTEST) -n $(WORKERS) --dist=worksteal -m "slow and not real and not crash"
 
