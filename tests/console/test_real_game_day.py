@@ -69,7 +69,13 @@ def test_start_and_stop_work_without_a_name(shop, tabs):
         (day,) = days(shop)
         assert (day.by, day.stopped.by) == (ANONYMOUS, ANONYMOUS)
 
+        def respond_after_the_live_update(route):
+            response = route.fetch()
+            expect(button(page, "Start")).to_be_hidden()
+            route.fulfill(response=response)
+
         page.goto(console.link(f"{PAGE}?day={day.id}"))
+        page.route("**/game-day/start?*", respond_after_the_live_update)
         button(page, "Start").click()
         expect(button(page, "Stop this game day")).to_be_visible()
 

@@ -143,6 +143,8 @@ document.addEventListener("submit", async event => {
   if (!event.target.matches("#act, .posts")) return;
   event.preventDefault();
   const number = ++pressed, button = event.submitter;
+  // A live update can remove the button from the page before the response arrives.
+  const startsGameDay = Boolean(button.closest("#start")), isPreview = Boolean(button.closest(".inject"));
   previewed = button.closest(".inject");
   sent.add(event.target);
   tell(`${button.textContent.trim()} …`, "skipped");
@@ -154,9 +156,9 @@ document.addEventListener("submit", async event => {
     if (found) answer.replaceChildren(...found.childNodes);
     else tell(`Failed: ${page.body.textContent}`, "failed");
     if (response.ok) form.elements.reason.value = "";
-    if (response.ok && button.closest("#start")) showCurrentGameDay();
+    if (response.ok && startsGameDay) showCurrentGameDay();
     // A waiver covers one start, and a preview starts nothing.
-    if (response.ok && !button.closest(".inject")) for (const box of document.querySelectorAll(".waiver :checked")) box.checked = false;
+    if (response.ok && !isPreview) for (const box of document.querySelectorAll(".waiver :checked")) box.checked = false;
   } catch {
     tell("The result is unknown: the console did not respond. To stop everything without it, run `simian halt`.", "inconclusive");
   }
