@@ -71,7 +71,8 @@ WITHOUT_EFFECT = {"failure"}  # no kubelet pulls the image
 
 def values(cluster: Cluster, monkeys: Monkeys, namespace: str = SPACE, **safety: Any) -> dict[str, Any]:
     """Return the values of a release whose monkeys run only when asked."""
-    every = {"on": "kubernetes", "use": "chaos", "schedule": {"cron": "0 0 1 1 *"}, "hold": "150s"}
+    # The faults outlast the test's timeout, so that the watchdog gets to revert each of them.
+    every = {"on": "kubernetes", "use": "chaos", "schedule": {"cron": "0 0 1 1 *"}, "hold": "10m"}
     named = [{"name": name, **every, **more} for name, more in monkeys.items()]
     if namespace == "*":  # other tests use the cluster too
         named = [{**one, "select": {**one.get("select", {}), "namespaces": [SPACE]}} for one in named]
