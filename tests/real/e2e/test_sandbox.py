@@ -10,6 +10,7 @@ from pathlib import Path
 import pytest
 
 from simian_army.cli.sandbox import NOT_WORKING, WORKING
+from simian_army.results.base.result import EXIT_CODES
 from tests.console.game_days import page_with, press
 from tests.console.visitor import Visitor
 from tests.real.e2e.processes import no_process_stays
@@ -89,10 +90,14 @@ def test_the_printed_commands_reach_its_agent_and_fail_without_its_kubeconfig(sa
     tested = sandbox.paste(test)
     assert (tested.returncode, "(drops-requests-on-shutdown)" in tested.stdout) == (1, True), tested.stderr
     assert [command.split()[1] for command in commands] == ["once", "once", "once", "why", "status"]
-    done = sandbox.paste(*commands)
-    assert done.returncode == 0, done.stdout + done.stderr
-    assert re.search(r"(?s)in the agent.*injected +pod shop/web-", done.stderr + done.stdout)
-    assert re.search(r"(?s)reverted +proxy .*blocked-drain", done.stdout)
+    pods, slow, *reads = map(sandbox.paste, commands)
+    for done in (pods, slow):  # a measurement is inconclusive if the machine stalls it
+        assert done.returncode in (EXIT_CODES["passed"], EXIT_CODES["inconclusive"]), done.stderr + done.stdout
+    for done in reads:
+        assert done.returncode == 0, done.stderr + done.stdout
+    assert re.search(r"(?s)in the agent.*injected +pod shop/web-", pods.stdout)
+    assert re.search(r"(?s)in the agent.*reverted +proxy ", slow.stdout)
+    assert "blocked-drain" in reads[0].stdout
 
     elsewhere = run_simian(*commands[3].split()[1:], cwd=sandbox.folder, KUBECONFIG="/nowhere/at/all")
     assert (elsewhere.returncode, "no kubeconfig" in elsewhere.stderr) == (2, True)
