@@ -85,6 +85,7 @@ class Client:
             how = "open"
         except ConnectionResetError:
             how = "reset"
+        self._socket.settimeout(PATIENCE)
         return [how, CLOCK.monotonic() - began]
 
 
