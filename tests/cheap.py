@@ -12,6 +12,7 @@ from typing import Any
 
 import botocore.hooks
 import botocore.session
+from anyio._backends._asyncio import _threadpool
 from botocore.client import ClientCreator
 from botocore.model import ServiceModel
 
@@ -20,7 +21,9 @@ from simian_army.core.util import threads
 from simian_army.core.util.remote_user import is_restricted_session
 from simian_army.faults.kubernetes.secret_fault import secret_backup
 from simian_army.ledger import sqlite
+from simian_army.platforms.kubernetes.transport import Transport
 from simian_army.recovery.watchdog import heartbeat
+from tests import direct_requests
 from tools.aws_admin import LOADER
 from tools.cluster.node import GO_SETTINGS
 
@@ -39,6 +42,8 @@ def take_shortcuts() -> None:
     heartbeat.INTERVAL = 0.1
     # Each test would end by waiting for the idle threads of its time-limited calls.
     threads.IDLE = 0.02
+    # A test of a web server would wait ten seconds for AnyIO's idle threads.
+    _threadpool.max_idle_time = 0.1
     # Each session would parse megabytes of AWS service models again.
     botocore.session.create_loader = lambda _data_path=None: LOADER
     # Each session would inspect and rename some hundred event handlers again.
@@ -47,6 +52,8 @@ def take_shortcuts() -> None:
     botocore.hooks.EventAliaser._alias_event_name = staticmethod(rename)
     # Each client would define a method for every operation again, and EC2 has over 700.
     _share_client_methods()
+    # HTTP would take a quarter of a story's CPU time.
+    Transport.send = direct_requests.send
     # A server would notice its shutdown only at its next poll, which takes moto half a second.
     TCPServer.shutdown = _shut_down_immediately
     # Each in-process command would build its options from their type annotations again.

@@ -13,6 +13,7 @@ import traceback
 from collections import Counter
 from collections.abc import Callable, Generator, Iterator
 from contextlib import contextmanager, nullcontext
+from itertools import islice
 from typing import Any
 from unittest import TestCase
 from weakref import WeakKeyDictionary
@@ -119,7 +120,8 @@ def _note_pool_error(record: logging.LogRecord) -> bool:
 
 def _start_for_test(thread: threading.Thread) -> None:
     started = _test_threads.get(threading.current_thread())
-    if started is None or any(frame.f_globals.get("__name__") in LASTING for frame, _ in traceback.walk_stack(None)):
+    callers = islice(traceback.walk_stack(None), 10)
+    if started is None or any(frame.f_globals.get("__name__") in LASTING for frame, _ in callers):
         _start(thread)
         return
     _test_threads[thread] = started

@@ -1,5 +1,6 @@
 """Disable one of the product's rules, and look for generated histories that then get a wrong verdict."""
 
+from functools import cache
 from itertools import islice
 
 import pytest
@@ -7,10 +8,12 @@ import pytest
 from tests.histories.criteria import find_broken, score
 from tests.histories.truth import draw_history
 
+_history_of = cache(draw_history)  # every rule searches the same seeds
+
 
 def assert_needed(driver, change, is_relevant):
     """Assert that a ``change`` (owner, attribute, value) breaks a criterion, which the same histories meet without it."""
-    seeds = (seed for seed in range(100_000) if is_relevant(draw_history(seed)))
+    seeds = (seed for seed in range(100_000) if is_relevant(_history_of(seed)))
     with pytest.MonkeyPatch.context() as patch:
         patch.setattr(*change)
         broken = find_broken(driver, islice(seeds, 400))

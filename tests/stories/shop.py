@@ -43,6 +43,7 @@ from simian_army.embedded.kube.server import KubeServer
 from simian_army.engine.model import FiredRun
 from simian_army.recovery.watchdog.service import WatchdogService
 from simian_army.results.base.result import EXIT_CODES
+from tests.direct_requests import without_http
 from tests.engine.fakes import FakeWatchdog
 from tests.threads import idle
 from tools.cluster.waiting import BUSY, until
@@ -259,6 +260,7 @@ def open_shop(folder: Path, objects: Sequence[Json] = ()) -> Iterator[Shop]:
     clock = Clock()
     with (
         KubeServer(objects or demo_objects(), startup=0.05, clock=clock) as server,
+        without_http(server),
         pytest.MonkeyPatch.context() as patch,
     ):
         assert server.settle(60)

@@ -2,7 +2,6 @@
 
 from __future__ import annotations
 
-import json
 import socket
 import threading
 from collections.abc import Sequence
@@ -11,6 +10,8 @@ from http.server import BaseHTTPRequestHandler, ThreadingHTTPServer
 from random import Random
 from typing import Any
 from urllib.parse import parse_qsl
+
+from msgspec import json
 
 from simian_army.core.util.clock import Clock, SystemClock
 from simian_army.embedded import EmbeddedServer, Write
@@ -97,6 +98,17 @@ class KubeServer(EmbeddedServer):
     def expire(self) -> None:
         """Drop the change history, so that requests with an existing continue token or resource version get a 410."""
         self.cluster.store.compact()
+
+    def date(self) -> str:
+        """Return the value of the Date header, using the server's clock."""
+        return format_datetime(self.cluster.clock.now(), usegmt=True)
+
+    def handle(self, request: Request) -> tuple[int, Json | str]:
+        """Return the response to a client's request, and record the request if it is a write."""
+        code, body = self.answer(request)
+        if request.method != "GET" and "dryRun=" not in request.target:
+            self.writes.append(Write(request.method, request.path, code, request.headers.get("user-agent", "")))
+        return code, body
 
     def answer(self, request: Request) -> tuple[int, Json | str]:
         """Return the response to a request. Watches are handled separately."""
@@ -198,9 +210,8 @@ def _handler(server: KubeServer) -> type[BaseHTTPRequestHandler]:
             super().finish()
 
         def date_time_string(self, timestamp: float | None = None) -> str:
-            """Return the Date header, using the server's clock."""
             del timestamp
-            return format_datetime(server.cluster.clock.now(), usegmt=True)
+            return server.date()
 
         def log_message(self, format: str, *args: Any) -> None:  # noqa: A002 - the base class names it
             """Suppress request logging."""
@@ -211,10 +222,7 @@ def _handler(server: KubeServer) -> type[BaseHTTPRequestHandler]:
             request = Request(self.command, self.path, self.rfile.read(length), headers)
             if self.command == "GET" and "watch=" in self.path and self._answer_watch(request):
                 return
-            code, body = server.answer(request)
-            if self.command != "GET" and "dryRun=" not in self.path:
-                server.writes.append(Write(self.command, request.path, code, headers.get("user-agent", "")))
-            self._send(code, body)
+            self._send(*server.handle(request))
 
         def _answer_watch(self, request: Request) -> bool:
             try:
@@ -244,12 +252,12 @@ def _handler(server: KubeServer) -> type[BaseHTTPRequestHandler]:
                 events.close()
 
         def _chunk(self, event: Json) -> None:
-            line = json.dumps(event).encode() + b"\n"
+            line = json.encode(event) + b"\n"
             self.wfile.write(b"%x\r\n%s\r\n" % (len(line), line))
             self.wfile.flush()
 
         def _send(self, code: int, body: Json | str) -> None:
-            text = body.encode() if isinstance(body, str) else json.dumps(body).encode()
+            text = body.encode() if isinstance(body, str) else json.encode(body)
             self.send_response(code)
             self.send_header("Content-Type", "text/plain" if isinstance(body, str) else "application/json")
             self.send_header("Content-Length", str(len(text)))

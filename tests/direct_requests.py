@@ -1,0 +1,48 @@
+"""Hand this process's requests to an embedded Kubernetes server without HTTP, for tests that are not about HTTP.
+
+Bodies are still encoded and decoded. Watches and other processes use HTTP, and so does every request while a test
+replaces the server's ``answer``, because the replacement may hang or drop the connection.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Iterator
+from contextlib import AbstractContextManager, contextmanager, nullcontext
+
+from msgspec import json
+from urllib3 import HTTPHeaderDict
+
+from simian_army.embedded.kube.request import Request
+from simian_army.embedded.kube.server import KubeServer
+from simian_army.platforms.kubernetes.request import Message
+from simian_army.platforms.kubernetes.transport import RawResponse, Transport
+
+_servers: dict[str, KubeServer] = {}
+_send_over_http = Transport.send
+
+
+@contextmanager
+def without_http(server: KubeServer) -> Iterator[None]:
+    """Call this server directly within the block."""
+    _servers[server.url] = server
+    try:
+        yield
+    finally:
+        del _servers[server.url]
+
+
+def send(transport: Transport, message: Message, *, stream: bool = False) -> AbstractContextManager[RawResponse]:
+    """Replaces ``Transport.send``."""
+    server = _servers.get(transport._url)
+    if server is None or stream or server.stopping.is_set() or not _has_own_answer(server):
+        return _send_over_http(transport, message, stream=stream)
+
+    headers = {name.lower(): value for name, value in message.headers}
+    body = b"" if message.body is None else json.encode(message.body)
+    code, answer = server.handle(Request(message.method, message.location, body, headers))
+    content = answer.encode() if isinstance(answer, str) else json.encode(answer)
+    return nullcontext(RawResponse(code, HTTPHeaderDict(Date=server.date()), iter([content]), lambda: None))
+
+
+def _has_own_answer(server: KubeServer) -> bool:
+    return getattr(server.answer, "__func__", None) is KubeServer.answer
