@@ -94,7 +94,7 @@ test: .venv/.ready ## run the tests that need only Python, except the slow ones 
 	@$(PYTEST) -n $(WORKERS) --dist=worksteal $(NO_PROPERTIES) -m "not real and not crash and not slow"
 
 # these tests wait for most of their time, so four workers would leave the cores partly idle
-test-slow: WORKERS = 5
+test-slow: WORKERS = 6
 test-slow: .venv/.ready ## run the slow and exhaustive tests that need only Python
 	@$(PYTEST) -n $(WORKERS) --dist=worksteal -m "slow and not real and not crash"
 
@@ -120,9 +120,9 @@ programs: .venv/.ready ## install and build the programs of test-real and test-i
 	@$(BIN)/python -m tools.cluster.build
 
 # one worker serves the shared cluster, and most other real tests wait
-test-real: WORKERS = 6
+test-real: WORKERS = 4
 test-real: .venv/.ready ## run the tests that need a real control plane, PostgreSQL, Helm or Chromium (REAL=1 installs them as root)
-	@$(PYTEST) -n $(WORKERS) --dist=loadgroup -m "real and not node and not rollouts and not crash"
+	@$(PYTEST) -n $(WORKERS) --dist=loadgroup $(NO_PROPERTIES) -m "real and not node and not rollouts and not crash"
 
 test-install: .venv/.ready ## install the chart on a real node, and run the three monkeys (as root)
 	@REAL=1 $(PYTEST) $(NO_PROPERTIES) $(INSTALL_TEST)
