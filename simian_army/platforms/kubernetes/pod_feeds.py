@@ -183,6 +183,7 @@ class Feed(Struct):
     _reported: dict[str, int] = field(default_factory=dict)  # each pod's latest version, which may be its deletion
     _version: int | None = None  # where the next watch starts; None if the pods must be listed
     _listed_after: int = 0  # a version from just before the latest list
+    _is_interrupted: bool = False  # a list or watch has failed since the latest list
     _owners: Owners | None = None
     _abort_watch: Callable[[], None] = lambda: None
     _learning: threading.Lock = field(default_factory=threading.Lock)  # guards `_owners`
@@ -190,11 +191,13 @@ class Feed(Struct):
     _lock: threading.Lock = field(default_factory=threading.Lock)
 
     def add(self, group: str, listener: PodListener) -> None:
-        """Add a listener, and report the pods to it if they have been listed."""
+        """Add a listener, and report the pods to it if they have been listed, and any interruption since."""
         with self._lock:
             self.listeners.setdefault(group, []).append(listener)
             if self._pods is not None:
                 listener.replace(list(self._pods[group].values()))
+            if self._is_interrupted:
+                listener.interrupt()
 
     def remove(self, group: str, listener: PodListener) -> None:
         """Remove a listener."""
@@ -252,6 +255,7 @@ class Feed(Struct):
     def interrupt(self) -> None:
         """Notify all listeners that they miss changes until the pods are listed again."""
         with self._lock:
+            self._is_interrupted = True
             for listener in (listener for listeners in self.listeners.values() for listener in listeners):
                 listener.interrupt()
 
@@ -265,6 +269,7 @@ class Feed(Struct):
                 self._pods[pod_group(pod.target)][pod.target.id] = pod
             self._reported = versions | newer
             self._listed_after = listed_after
+            self._is_interrupted = False
             for group, listeners in self.listeners.items():
                 for listener in listeners:
                     listener.replace(list(self._pods[group].values()))

@@ -1,6 +1,7 @@
 """A feed's list and its watch may overtake each other. Listeners never see a pod go back to an earlier version."""
 
 from types import SimpleNamespace
+from unittest.mock import Mock
 
 import pytest
 
@@ -84,3 +85,16 @@ def test_late_list_does_not_undo_the_watch(cluster):
     cluster.list(20, pod("a", 15), pod("b", 2))
 
     assert cluster.seen == {"a": "v21", "c": "v23"}
+
+
+@pytest.mark.parametrize("is_listed_again", [False, True])
+def test_listener_that_joins_a_broken_feed_is_interrupted_too(cluster, is_listed_again):
+    late = Mock()
+    cluster.feed.remove(WEB, cluster)
+    cluster.feed.interrupt()
+    if is_listed_again:
+        cluster.list(20, pod("a", 15))
+
+    cluster.feed.add(WEB, late)
+
+    assert [call[0] for call in late.mock_calls] == (["replace"] if is_listed_again else ["replace", "interrupt"])
