@@ -16,6 +16,7 @@ from simian_army.embedded.kube.request import Request
 from simian_army.embedded.kube.server import KubeServer
 from simian_army.platforms.kubernetes.request import Message
 from simian_army.platforms.kubernetes.transport import RawResponse, Transport
+from tools.cluster.waiting import BUSY, until
 
 _servers: dict[str, KubeServer] = {}
 _send_over_http = Transport.send
@@ -40,8 +41,21 @@ def send(transport: Transport, message: Message, *, stream: bool = False) -> Abs
     headers = {name.lower(): value for name, value in message.headers}
     body = b"" if message.body is None else json.encode(message.body)
     code, answer = server.handle(Request(message.method, message.location, body, headers))
+    if message.method != "GET":
+        _let_controllers_react(server)
     content = answer.encode() if isinstance(answer, str) else json.encode(answer)
     return nullcontext(RawResponse(code, HTTPHeaderDict(Date=server.date()), iter([content]), lambda: None))
+
+
+def _let_controllers_react(server: KubeServer) -> None:
+    """Without a round trip, the caller's next read would often overtake the controllers."""
+    manager = server.manager
+
+    def have_reacted() -> bool:
+        with server.cluster.lock:
+            return not manager._queue or manager._stopping.is_set()
+
+    until("the controllers to react", have_reacted, BUSY, 0.002)
 
 
 def _has_own_answer(server: KubeServer) -> bool:
