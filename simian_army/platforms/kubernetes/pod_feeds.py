@@ -70,13 +70,13 @@ class PodFeeds(Struct):
         """
         call = self._shared_list(group.partition("/")[0], among) or self._filtered_list(group)
         with self._lock:
-            if call not in self._feeds:
-                self._feeds[call] = Feed(
-                    self.finder, call, self.checked.version(self.finder.lists.client.clock.monotonic())
-                )
-                start_thread(partial(self._run, self._feeds[call]))
-            self._feeds[call].add(group, listener)
-            return partial(self._unfollow, self._feeds[call], group, listener)
+            since = self.checked.version(self.finder.lists.client.clock.monotonic())
+            is_new = call not in self._feeds
+            feed = self._feeds.setdefault(call, Feed(self.finder, call, since))
+            feed.add(group, listener)  # before the feed starts, or the listener could miss the replayed changes
+            if is_new:
+                start_thread(partial(self._run, feed))
+            return partial(self._unfollow, feed, group, listener)
 
     def start_lists(self, groups: Collection[str]) -> Mapping[str, Future[None]]:
         """Start one list request for each feed that has any of these workloads."""
