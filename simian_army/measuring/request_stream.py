@@ -209,7 +209,7 @@ class RequestStream(Struct):
         self._fast_until = self.clock.monotonic() + seconds
         self.is_sending = True
         self._baseline_sent.clear()
-        self.spawn(partial(self._send_on_schedule, "baseline"))
+        self.spawn(partial(self._send_baseline, seconds))
 
     def finish_baseline(self) -> None:
         """Wait for the baseline's requests, and add them to ``history``."""
@@ -279,6 +279,12 @@ class RequestStream(Struct):
     def close(self) -> None:
         """Stop sending requests in the background."""
         self._closed.set()
+
+    def _send_baseline(self, seconds: float) -> None:
+        with self._lock:  # a thread that starts late must still send all of it
+            self._allow_for_stall()
+            self._fast_until = max(self._fast_until, self.clock.monotonic() + seconds)
+        self._send_on_schedule("baseline")
 
     def _send_on_schedule(self, pace: Pace) -> None:
         due = self.clock.monotonic()

@@ -161,3 +161,15 @@ def test_evidence_names_what_was_sent():
     assert evidence_text([requests]) == "none of 412 requests failed"
     assert evidence_text([requests, connections]) == "none of 412 requests and none of 300 connections failed"
     assert evidence_text([RequestTotals("a", 412, 0, tolerated=True)]) == "no requests were measured"
+
+
+def test_baseline_is_complete_even_if_its_thread_starts_late():
+    page = Page(lambda _at: Response(fine=True, took=2.0))
+    threads = []
+    stream = RequestStream(page.stream.source, page.clock, spawn=threads.append)
+    stream.start_baseline(2)
+    page.clock.wait(threading.Event(), 5)
+    for work in threads:  # the list grows with each request
+        work()
+    stream.finish_baseline()
+    assert len(stream.history) == 20
