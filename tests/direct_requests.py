@@ -12,6 +12,7 @@ from contextlib import AbstractContextManager, contextmanager, nullcontext
 from msgspec import json
 from urllib3 import HTTPHeaderDict
 
+from simian_army.embedded.kube.objects import Json
 from simian_army.embedded.kube.request import Request
 from simian_army.embedded.kube.server import KubeServer
 from simian_army.platforms.kubernetes.request import Message
@@ -40,22 +41,24 @@ def send(transport: Transport, message: Message, *, stream: bool = False) -> Abs
 
     headers = {name.lower(): value for name, value in message.headers}
     body = b"" if message.body is None else json.encode(message.body)
-    code, answer = server.handle(Request(message.method, message.location, body, headers))
-    if message.method != "GET":
-        _let_controllers_react(server)
+    request = Request(message.method, message.location, body, headers)
+    code, answer = server.handle(request) if request.method == "GET" else _write(server, request)
     content = answer.encode() if isinstance(answer, str) else json.encode(answer)
     return nullcontext(RawResponse(code, HTTPHeaderDict(Date=server.date()), iter([content]), lambda: None))
 
 
-def _let_controllers_react(server: KubeServer) -> None:
-    """Without a round trip, the caller's next read would often overtake the controllers."""
+def _write(server: KubeServer, request: Request) -> tuple[int, Json | str]:
+    """Handle a write, and let the controllers react. Otherwise, the caller's next read would often overtake them."""
     manager = server.manager
+    with server.cluster.lock:  # a test that sees the change also finds it in `server.writes`
+        response = server.handle(request)
 
     def have_reacted() -> bool:
         with server.cluster.lock:
             return not manager._queue or manager._stopping.is_set()
 
     until("the controllers to react", have_reacted, BUSY, 0.002)
+    return response
 
 
 def _has_own_answer(server: KubeServer) -> bool:

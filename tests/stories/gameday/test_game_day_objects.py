@@ -71,6 +71,7 @@ def test_an_idle_agent_writes_nothing(shop: Shop, team: Team) -> None:
     with team.agent() as app:
         team.apply(DENIED)
         team.wait()
+        team.wait_for_rounds()  # the server stores a status before it records the write
         before = app.context.ledger.last_seq(), sum("/day/status" in line for line in shop.writes())
         team.wait_for_rounds()
         assert (app.context.ledger.last_seq(), sum("/day/status" in line for line in shop.writes())) == before
