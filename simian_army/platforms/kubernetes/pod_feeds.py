@@ -70,9 +70,11 @@ class PodFeeds(Struct):
         """
         call = self._shared_list(group.partition("/")[0], among) or self._filtered_list(group)
         with self._lock:
-            since = self.checked.version(self.finder.lists.client.clock.monotonic())
             is_new = call not in self._feeds
-            feed = self._feeds.setdefault(call, Feed(self.finder, call, since))
+            if is_new:
+                since = self.checked.version(self.finder.lists.client.clock.monotonic())
+                self._feeds[call] = Feed(self.finder, call, since)
+            feed = self._feeds[call]
             feed.add(group, listener)  # before the feed starts, or the listener could miss the replayed changes
             if is_new:
                 start_thread(partial(self._run, feed))
@@ -191,7 +193,7 @@ class Feed(Struct):
     _lock: threading.Lock = field(default_factory=threading.Lock)
 
     def add(self, group: str, listener: PodListener) -> None:
-        """Add a listener, and report the pods to it if they have been listed, and any interruption since."""
+        """Add a listener. It receives the pods if they have been listed, and is notified if the watch is broken."""
         with self._lock:
             self.listeners.setdefault(group, []).append(listener)
             if self._pods is not None:
