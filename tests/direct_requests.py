@@ -34,9 +34,9 @@ def without_http(server: KubeServer) -> Iterator[None]:
 
 
 def send(transport: Transport, message: Message, *, stream: bool = False) -> AbstractContextManager[RawResponse]:
-    """Replaces ``Transport.send``."""
+    """Act as ``Transport.send``, but call a server from ``without_http`` directly."""
     server = _servers.get(transport._url)
-    if server is None or stream or server.stopping.is_set() or not _has_own_answer(server):
+    if server is None or stream or server.stopping.is_set() or _is_answer_replaced(server):
         return _send_over_http(transport, message, stream=stream)
 
     headers = {name.lower(): value for name, value in message.headers}
@@ -61,5 +61,5 @@ def _write(server: KubeServer, request: Request) -> tuple[int, Json | str]:
     return response
 
 
-def _has_own_answer(server: KubeServer) -> bool:
-    return getattr(server.answer, "__func__", None) is KubeServer.answer
+def _is_answer_replaced(server: KubeServer) -> bool:
+    return getattr(server.answer, "__func__", None) is not KubeServer.answer
