@@ -15,8 +15,9 @@ def test_no_port_is_returned_twice():
 
 
 @pytest.mark.slow
-def test_another_process_skips_a_reserved_port():
+def test_another_process_skips_a_reserved_port(tmp_path, monkeypatch):
     port = free_port()
+    monkeypatch.setenv("TMPDIR", str(tmp_path))  # tests and CI's targets use different temporary directories
     script = f"import {process.__name__} as process; process.PORTS = [{port}] * 200; process.free_port()"
     other = subprocess.run([sys.executable, "-c", script], cwd=HOME, capture_output=True, text=True, check=False)
     assert "no free port" in other.stderr

@@ -8,7 +8,6 @@ import random
 import socket
 import subprocess
 import sys
-import tempfile
 from collections.abc import Sequence
 from contextlib import suppress
 from functools import cache
@@ -99,5 +98,8 @@ def free_port() -> int:
 
 @cache
 def _reservations() -> int:
-    """Open the file in which a lock on byte N reserves port N. Closing it would release all of this process's locks."""
-    return os.open(Path(tempfile.gettempdir(), f"simian-test-ports-{os.getuid()}"), os.O_CREAT | os.O_WRONLY, 0o600)
+    """Open the file in which a lock on byte N reserves port N. Closing it would release all of this process's locks.
+
+    Its path ignores ``TMPDIR``, because processes with different temporary directories still share the ports.
+    """
+    return os.open(f"/tmp/simian-test-ports-{os.getuid()}", os.O_CREAT | os.O_WRONLY, 0o600)
