@@ -9,7 +9,7 @@ import hashlib
 import os
 import threading
 from collections.abc import Generator, Iterator
-from contextlib import contextmanager
+from contextlib import closing, contextmanager, suppress
 from dataclasses import dataclass, field
 from typing import Any
 
@@ -33,6 +33,7 @@ UNION ALL SELECT set_config('statement_timeout', %(answer_timeout)s, false)
 """
 _SERVER_AGE = "SELECT extract(epoch FROM clock_timestamp() - pg_postmaster_start_time())::float8"
 _ACQUIRE = "SELECT pg_try_advisory_lock(%(key)s)"
+_RELEASE = "SELECT pg_advisory_unlock_all()"
 _COUNT_OURS = f"SELECT count(*) FROM pg_locks WHERE pid = pg_backend_pid() AND {_THIS_LOCK} AND {_THIS_DATABASE}"  # noqa: S608 - constants
 _HOLDER = f"""
 SELECT coalesce(application_name, ''), coalesce(state_change::text, '')
@@ -109,7 +110,9 @@ class PostgresLeaseStore:
         connection = self._connection
         self._connection = None
         if connection:
-            connection.close()  # closing the session releases the lock
+            # Closing the session releases the lock too, but without waiting until the server has done so.
+            with closing(connection), suppress(psycopg.Error, OSError):
+                self._query(connection, _RELEASE)
 
     def holder(self) -> dict[str, Any]:
         with self._translate_errors(), self._connect() as connection:

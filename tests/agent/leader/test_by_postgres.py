@@ -48,6 +48,17 @@ def test_a_session_that_the_server_ends_is_noticed_at_the_next_question(postgres
     acquire(mine)
 
 
+def test_a_released_lock_is_free_before_its_session_ends(postgres, leader, monkeypatch, request):
+    url = postgres.database()
+    mine = leader(url)
+    acquire(mine)
+    connection = mine.store._connection
+    request.addfinalizer(connection.close)
+    monkeypatch.setattr(connection, "close", lambda: None)  # a busy server ends the session some time after this call
+    mine.release()
+    assert not leader(url).is_held()
+
+
 def test_a_pooler_in_between_is_refused_because_its_locks_are_those_of_others(
     postgres: Postgres, leader: Leader, monkeypatch: pytest.MonkeyPatch
 ) -> None:
