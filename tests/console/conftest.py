@@ -9,11 +9,11 @@ import pytest
 from simian_army.console import coverage, fleet_state, now, routes, workload_state
 from tests.chromium import browser, tabs
 from tests.console.visitor import Visitor, visiting
-from tests.stories.conftest import long_probe_timeouts, shop, short_intervals
+from tests.stories.conftest import long_timeouts, shop, short_intervals
 from tests.stories.shop import Shop
 from tools.cluster.waiting import BUSY
 
-__all__ = ["browser", "long_probe_timeouts", "shop", "short_intervals", "tabs"]
+__all__ = ["browser", "long_timeouts", "shop", "short_intervals", "tabs"]
 
 
 @pytest.fixture(autouse=True)

@@ -7,15 +7,20 @@ from pathlib import Path
 
 import pytest
 
+from simian_army.app import halt_sources
 from simian_army.config import probes
-from simian_army.engine import hold
-from simian_army.engine.evidence import group_recovery
+from simian_army.core.util import threads
+from simian_army.engine import extension, hold
+from simian_army.engine.evidence import cloud_workloads, group_recovery, liveness, pod_watch
 from simian_army.measuring import sampling
 from simian_army.recovery import uninstall
+from simian_army.safety.halts import reader as halt_reader
+from simian_army.safety.halts import state as halt_state
 from tests.stories.game_day_objects import Team, open_team
 from tests.stories.rollouts import HealthPage
 from tests.stories.shop import CORDON_NODES, EVICT_PODS, Shop, open_shop
 from tests.stub_server import serving
+from tools.cluster.waiting import BUSY
 
 
 @pytest.fixture(autouse=True)
@@ -29,9 +34,17 @@ def short_intervals(monkeypatch: pytest.MonkeyPatch) -> None:
 
 
 @pytest.fixture(autouse=True)
-def long_probe_timeouts(monkeypatch: pytest.MonkeyPatch) -> None:
-    """A busy machine can stall a test for seconds, and one late probe makes a run inconclusive."""
+def long_timeouts(monkeypatch: pytest.MonkeyPatch) -> None:
+    """A busy machine can stall a test for seconds, and one late response denies a fault or changes its result."""
     monkeypatch.setattr(probes, "DEFAULT_TIMEOUT", 10.0)  # the longest that users can set
+    monkeypatch.setattr(pod_watch, "LAST_LIST_SECONDS", BUSY)
+    monkeypatch.setattr(extension, "OBJECTION_LIMIT", BUSY)
+    monkeypatch.setattr(halt_sources, "CLUSTER_TIMEOUT", BUSY)
+    monkeypatch.setattr(threads, "LIMIT", BUSY)
+    for module in (pod_watch, liveness, cloud_workloads):
+        monkeypatch.setattr(module, "TIME_LIMIT", BUSY)
+    for module in (halt_reader, halt_state):
+        monkeypatch.setattr(module, "TIMEOUT", BUSY)
 
 
 @pytest.fixture
