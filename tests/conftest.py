@@ -165,6 +165,8 @@ def pytest_collection_modifyitems(items: list[pytest.Item]) -> None:
             item.add_marker(pytest.mark.slow)
         if "real_node" in names or item.get_closest_marker("alone") or item.get_closest_marker("weaknesses"):
             item.add_marker(pytest.mark.node)
+        if "argo_rollouts" in names:
+            item.add_marker(pytest.mark.rollouts)
         clusters = names & {"real_node", "real_cluster"}
         for group in clusters or names & {"browser", "built_image"}:
             item.add_marker(pytest.mark.xdist_group(group))
