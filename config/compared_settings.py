@@ -40,6 +40,8 @@ def compared_settings(loaded: LoadedConfig, *, dry_run: bool = False) -> Compare
     # Omit the defaults, even if the file repeats them, so that the digests still match those of older agents.
     if replace(settings.resilience.as_settings(), burst_rate=None) != ResilienceSettings():
         compared["resilience"] = non_default["resilience"]
+    if settings.journeys:  # a laptop may reach a journey at another `url`
+        compared["journeys"] = {name: {**journey, "url": ""} for name, journey in non_default["journeys"].items()}
     for name, platform in settings.platforms.given.items():
         compared |= {f"platforms.{name}.{key}": getattr(platform, key) for key in PLACES[name]}
     secret = settings.key.get_secret_value().encode()

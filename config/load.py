@@ -12,6 +12,7 @@ from contextlib import contextmanager
 from pathlib import Path
 from typing import Any
 
+from simian_army.config.journeys import TextWithSecrets
 from simian_army.config.mistakes import line_of, locate
 from simian_army.config.model import LocatedError, Vet, fields_of, keys_of
 from simian_army.config.monkey_section import MonkeySection
@@ -36,6 +37,7 @@ A shell-style ``${NAME}`` is rejected in these keys. It is never expanded, so th
 """
 _TOP_LEVEL_KEY = re.compile(r"(\w+)(?:\[(\d+)\])?")
 _NOTIFIER_PARAMETER = re.compile(r"notices\[\d+\]\.with\.")
+_STEP_TEXT = re.compile(r"journeys\.[^.]+\.steps\[\d+\]($|\.(request|headers|form|json|contains)\b)")
 _FILTER = re.compile(r"(monkeys|immune\.watch)\[\d+\]\.select\.")
 """The keys of a ``select`` section. A blank reference would turn a filter off, or ``${env:APP}*`` into ``*``."""
 _SCOPE = re.compile(r"(platforms\.kubernetes\.namespaces|platforms\.aws\.(regions|accounts)|safety\.protected)\b")
@@ -96,10 +98,10 @@ def load(path: Path, vet: Vet = allow_any_plugin) -> LoadedConfig:
 
 
 def load_for_reading(path: Path, vet: Vet = allow_any_plugin) -> LoadedConfig:
-    """Read a config file for a command that sends no notifications, and so does not need the notifiers' secrets.
+    """Read a config file for a command that sends no notifications and makes no visits.
 
-    The notifiers' secret references are left unresolved, and parameter validation is skipped for any notifier that has
-    such a reference.
+    The secret references in notifiers and in journeys' steps are left unresolved, and parameter validation is skipped
+    for any notifier that has such a reference.
 
     Raises:
         ConfigError: the rest of the file is invalid. The message lists every error.
@@ -345,13 +347,19 @@ class _ReferenceResolver(Value):
             return {key: self.resolve(item, f"{where}.{key}" if where else str(key)) for key, item in value.items()}
         if isinstance(value, list):
             return [self.resolve(item, f"{where}[{number}]") for number, item in enumerate(value)]
-        if not isinstance(value, str):
-            return value
+        return self._resolve_text(value, where) if isinstance(value, str) else value
+
+    def _resolve_text(self, value: str, where: str) -> str:
         if _SECRET_KEY.fullmatch(where) and (bare := _SHELL_VARIABLE.search(value)):
             hint = f"use ${{env:{bare[1]}}} or ${{file:PATH}}"
             return self._mistake(where, f"{bare[0]} is not a valid secret reference and would not be expanded", hint)
         if not self.sends_notices and _NOTIFIER_PARAMETER.match(where):
             return value
+        if _STEP_TEXT.match(where):
+            text = TextWithSecrets(value)
+            references = _REFERENCE.finditer(value) if self.sends_notices else ()
+            text.secrets = {match[0]: self._read(match, where) for match in references}
+            return text
         return _REFERENCE.sub(lambda match: self._read(match, where), value)
 
     def _read(self, match: re.Match[str], where: str) -> str:

@@ -106,18 +106,22 @@ def _check_token(value: SecretStr) -> SecretStr:
 
 
 def _check_headers(value: Mapping[str, SecretStr]) -> Mapping[str, SecretStr]:
-    for name, secret in value.items():
-        text = secret.get_secret_value()
+    check_headers({name: secret.get_secret_value() for name, secret in value.items()})
+    return value
+
+
+def check_headers(value: Mapping[str, str], allowed: Collection[str] = ()) -> None:
+    """Raise ``ValueError`` unless these headers can be sent. ``allowed`` names those that may replace the client's."""
+    for name, text in value.items():
         if not _HEADER_NAME.fullmatch(name):
             raise ValueError(f"{name!r} is not a valid header name")
-        if name.lower() in _OWN_HEADERS:
+        if name.lower() in _OWN_HEADERS.difference(allowed):
             raise ValueError(f"the {name} header is managed by the HTTP client: remove it from `headers`")
         if not 0 < len(text) <= MAX_HEADER or not text.isascii() or not text.isprintable():
             limit = f"1 to {MAX_HEADER} ASCII characters on one line"
             raise ValueError(f"the value of header {name} must be {limit} (value redacted)")
     if len({name.lower() for name in value}) < len(value):
         raise ValueError("a header is listed twice (header names are case-insensitive)")
-    return value
 
 
 def login_mistakes(

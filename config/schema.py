@@ -12,6 +12,7 @@ from simian_army.config.counters import CountersSection
 from simian_army.config.gameday_objects import GameDayObjects
 from simian_army.config.halt import HaltSection, WatchdogSection
 from simian_army.config.immune import Immune
+from simian_army.config.journeys import JourneySection, journey_mistakes
 from simian_army.config.key_types import Seed, optional_section
 from simian_army.config.leader import LONGEST_LEASE, LeaderSection
 from simian_army.config.model import (
@@ -32,6 +33,7 @@ from simian_army.config.resilience.section import ResilienceSection
 from simian_army.config.safety import Safety
 from simian_army.config.timezones import Zone
 from simian_army.core.events.event import Phase
+from simian_army.core.model.journeys import Journey
 from simian_army.core.plugins.by_hand import BY_HAND
 
 SHORTEST_KEY = 16
@@ -80,6 +82,9 @@ class Settings(Section):
     counters: CountersSection | None = Field(
         default=None, description="Judge Kubernetes faults by the real requests and workers' progress in Prometheus."
     )
+    journeys: Mapping[str, JourneySection] = Field(
+        default={}, description="What users do, such as placing an order, keyed by name. Journeys judge faults."
+    )
     halt: HaltSection = optional_section(
         "Use a file or ConfigMap to halt all faults, as an alternative to `simian halt`."
     )
@@ -113,6 +118,10 @@ class Settings(Section):
     def has_counters(self) -> bool:
         """True if Prometheus or load balancers count real requests."""
         return bool(self.counters or (self.platforms.aws and self.platforms.aws.load_balancer_metrics))
+
+    def all_journeys(self) -> tuple[Journey, ...]:
+        """Return the journeys as plain values."""
+        return tuple(section.as_journey(name) for name, section in self.journeys.items())
 
     def probes(self) -> dict[str, ProbeSection]:
         """Return every probe in the configuration, keyed by its path, such as ``safety.probes[0]``.
@@ -188,6 +197,11 @@ class Settings(Section):
     def _check_comparisons(self) -> Settings:
         by_key = {f"comparisons.{name}": section for name, section in self.comparisons.items()}
         LocatedError.raise_if_any([*wrong_names(self.comparisons), *misplaced(by_key, self.platforms.given, ())])
+        return self
+
+    @model_validator(mode="after")
+    def _check_journeys(self) -> Settings:
+        LocatedError.raise_if_any(journey_mistakes(self.journeys, has_kubernetes=bool(self.platforms.kubernetes)))
         return self
 
     @model_validator(mode="after")

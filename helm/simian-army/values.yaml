@@ -30,6 +30,7 @@ config:
   # watchdog: {namespace: ...}  # an existing namespace for the watchdog's records; by default the chart creates one
   # console: {start: true}     # the agent serves the console on loopback, for kubectl simian console; {listen: ""} disables it
   # observe: {summaries: true} # a ConfigMap in each namespace, so that engineers can run `kubectl simian why` with the view role
+  # journeys: {order: {workload: shop/frontend, steps: [GET /]}}  # see docs/guides/journeys.md
   monkeys: []
   # - name: pods
   #   use: chaos

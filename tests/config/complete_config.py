@@ -61,6 +61,16 @@ safety:
     - {node_pressure: true}
 calendars: {freeze: [{weekdays: [fri]}]}
 counters: {prometheus: "http://p.example:9090", preset: traefik, timeout: 3s}
+journeys:
+  order:
+    workload: shop/web
+    url: https://shop.example
+    steps:
+      - {request: GET /, headers: {Host: shop.example}, capture: {token: {regex: "t=(.+)"}, id: {json: id}}, within: 5s}
+      - {request: POST /cart, form: {csrf: "{{token}}"}, status: [200], contains: Added}
+    required: [shop/cart]
+    optional: [shop/email]
+    outages: true
 halt: {file: simian.halt, namespace: simian, configmap: halted}
 leader: {namespace: simian, duration: 30s, renew: 2s}
 observe: {token: 0123456789abcdef, listen: "127.0.0.1:9105"}

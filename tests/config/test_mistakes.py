@@ -61,6 +61,23 @@ MISTAKES = {
     "platforms.aws.scheduler_role": [("arn:aws:iam::210987654321:role/x", ": this role is in account 210987654321, but `accounts` lists")],
     "platforms.toxiproxy.endpoints": [("['http://127.0.0.1:8474/proxies']", ": use only the scheme, host and port")],
     "safety.min_age": [("2 fortnights", ": '2 fortnights' is not a valid duration"), ("true", ": true is not a valid duration")],
+    "journeys": [
+        ("{Order!: {workload: web, steps: [GET /]}}", ".Order!: 'Order!' is not a valid name"),
+        ("{order: {steps: [GET /]}}", ".order: the journey has no address"),
+        ("{order: {url: 'http://a.example', steps: [GET /]}}", ".order: the journey covers no workload"),
+    ],
+    "journeys.order.url": [("https://me:hunter2@shop.example/app", ": use only the scheme, host and port")],
+    "journeys.order.optional": [("[shop/cart]", "[0]: shop/cart is also listed under `required`")],
+    "journeys.order.steps": [
+        ("[]", ": a journey needs at least one step"),
+        ("['GET https://shop.example/']", "[0].request: must be a method and a path"),
+        ("[PSOT /cart]", "[0].request: unknown method 'PSOT'; did you mean POST?"),
+        ("['GET /{{id}}']", "[0].request: no earlier step captures 'id'; available: uuid"),
+        ("[{request: POST /, form: {}, json: {}}]", "[0].json: a request has only one body"),
+        ("[{request: GET /, capture: {id: {regex: '('}}}]", "[0].capture.id.regex: is not a valid regular expression"),
+        ("[{request: GET /, capture: {id: {json: '$.id'}}}]", "[0].capture.id.json: is not a valid JMESPath"),
+        ("[{request: GET /, headers: {Content-Length: 3}}]", "[0].headers: is managed by the HTTP client"),
+    ],
     "timezone": [
         ("\u201cUTC\u201d", ": “ is not a YAML quotation mark, so it would become part of the value; use straight quotes (\")"),
         ("berlin", ": 'berlin' is not an IANA time zone; did you mean Europe/Berlin?"),

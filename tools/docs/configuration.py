@@ -9,9 +9,11 @@ from datetime import timedelta
 from enum import Enum
 from typing import Annotated, Any, Literal, get_args, get_origin
 
+from simian_army.config.journeys import RequestLine
 from simian_army.config.key_types import PATTERNS
 from simian_army.config.model import REQUIRED, FieldInfo, SecretStr, Section, fields_of
 from simian_army.config.schema import Settings
+from simian_army.core.model.journeys import Template
 from simian_army.core.plugins.discovery import documented_parameters, installed
 from simian_army.core.util.amounts import Amount
 from simian_army.judge.metrics.allowance import Allowance
@@ -38,8 +40,11 @@ TYPES: Mapping[Any, str] = {
     tuple[DateRange, ...]: "date, range or list",
     YearlyDays: "day, range or list",
     frozenset[int]: "list of weekdays",
+    RequestLine: "string",
     Cron: "cron expression",
     Query: "string",
+    Template: "string",
+    Any: "any",
     Rate: "number or fraction",
     WorkingDays: "`2 working days`",
     WholeDays: "`5 working days` or `5d`",

@@ -1,0 +1,127 @@
+"""Journeys: what a user does, as a list of HTTP requests, and the workloads that the configuration names for each."""
+
+import re
+from collections.abc import Callable, Mapping
+from typing import Any
+
+from msgspec import field
+
+from simian_army.core.model.targets import is_called, parse_group
+from simian_army.core.util.values import Value
+
+UUID = "uuid"
+"""The variable that has a new value for each visit."""
+
+BASELINE_VISITS = 20
+"""The visits before a fault, and the fewest that show that a journey works. A caller's route gets as many requests."""
+
+_VARIABLE = r"\{\{\s*(?P<variable>[^{}]*?)\s*\}\}"
+_PLACEHOLDER = re.compile(rf"{_VARIABLE}|\$\{{(?:env|file):[^}}]*\}}")
+
+
+class Template:
+    """Text from a step, with ``{{variables}}`` and references to secrets, such as ``${env:CARD}``.
+
+    It prints as it was written, so it never reveals a secret. ``secrets`` has the value of each reference.
+    """
+
+    def __init__(self, text: str, secrets: Mapping[str, str] | None = None) -> None:
+        self._text = str(text)
+        self._secrets = dict(secrets or {})
+
+    @property
+    def variables(self) -> list[str]:
+        """The names of the variables that the text uses."""
+        return re.findall(_VARIABLE, self._text)
+
+    @property
+    def only_variable(self) -> str:
+        """The variable's name if the text is nothing but one variable; otherwise empty."""
+        match = re.fullmatch(_VARIABLE, self._text)
+        return match["variable"] if match else ""
+
+    def fill(self, values: Mapping[str, str], escape: Callable[[str], str] = str) -> str:
+        """Return the text with each variable and secret escaped and inserted. A value is never expanded again.
+
+        Raises:
+            KeyError: a variable has no value, or a secret was not read.
+        """
+
+        def insert(match: re.Match[str]) -> str:
+            variable = match["variable"]
+            return escape(self._secrets[match[0]] if variable is None else values[variable])
+
+        return _PLACEHOLDER.sub(insert, self._text)
+
+    def __eq__(self, other: object) -> bool:
+        return isinstance(other, Template) and vars(self) == vars(other)
+
+    def __hash__(self) -> int:
+        return hash(self._text)
+
+    def __repr__(self) -> str:
+        return self._text
+
+
+class Capture(Value):
+    """Takes a value from a response's body, with either a regular expression or a JMESPath."""
+
+    regex: str = ""
+    json: str = ""
+
+
+class JourneyStep(Value):
+    """One request, and what its response must be like.
+
+    - ``json``: the body, in which each string is a ``Template``; None if there is none.
+    - ``statuses``: the accepted statuses; empty for any 2xx.
+    - ``within``: the seconds that the step may take, including its redirects.
+    """
+
+    method: str
+    path: Template
+    headers: Mapping[str, Template] = field(default_factory=dict)
+    form: Mapping[str, Template] | None = None
+    json: Any = None
+    statuses: tuple[int, ...] = ()
+    contains: Template | None = None
+    within: float = 10.0
+    captures: Mapping[str, Capture] = field(default_factory=dict)
+
+    def __str__(self) -> str:
+        return f"{self.method} {self.path}"
+
+
+class Journey(Value):
+    """A configured journey. ``workload``, ``required`` and ``optional`` have names as users type them.
+
+    The methods take a workload's full name, such as ``shop/Deployment/cart``.
+    """
+
+    name: str
+    steps: tuple[JourneyStep, ...]
+    workload: str = ""
+    url: str = ""
+    required: tuple[str, ...] = ()
+    optional: tuple[str, ...] = ()
+    outages: bool = False
+
+    def starts_at(self, group: str) -> bool:
+        """Return True if this is the workload that receives the journey's requests."""
+        return _names_any((self.workload,), group)
+
+    def requires(self, group: str) -> bool:
+        """Return True if the journey cannot work without a workload, because it lists it as such, or starts there."""
+        return _names_any((self.workload, *self.required), group)
+
+    def lists_as_optional(self, group: str) -> bool:
+        """Return True if the journey must work without a workload."""
+        return _names_any(self.optional, group)
+
+    def names(self, group: str) -> bool:
+        """Return True if the journey starts at a workload or lists it, and so is known to use it."""
+        return self.requires(group) or self.lists_as_optional(group)
+
+
+def _names_any(names: tuple[str, ...], group: str) -> bool:
+    return bool(group) and any(name and is_called(name, parse_group(group)) for name in names)
