@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 from collections.abc import Collection, Iterator, Mapping, Sequence
+from functools import partial
 from random import Random
 from typing import Any
 
@@ -16,7 +17,7 @@ from simian_army.core.model.entities import Fault, Target
 from simian_army.core.model.proxy_faults import RESTART_FAULT
 from simian_army.core.model.resilience.masking import CREDENTIAL_EXPOSED, carries_credential
 from simian_army.core.model.resilience.names import SECRET_HEADERS, TEST_POD
-from simian_army.core.plugins.discovery import Plugin, installed, pick
+from simian_army.core.plugins.discovery import Plugin, describe_error, installed, pick
 from simian_army.core.plugins.optional_methods import HasDefaultFaults, default_fault_of
 from simian_army.core.plugins.protocols import Monkey, missing_members
 from simian_army.core.util.errors import ParameterError
@@ -48,12 +49,24 @@ def check_use(kind: str, name: str, arguments: Mapping[str, Any], on: str = "") 
     if kind == "fault" or plugin.make is None:
         return None
 
+    try:
+        return plugin.run(partial(_check_arguments, plugin, arguments, on))
+    except LocatedError:
+        raise
+    except (
+        Exception,
+        SystemExit,
+    ) as error:  # a halt skips an invalid entry, but a traceback would stop it
+        raise _located([("", f"{name} cannot be used: {describe_error(error)}", "")]) from error
+
+
+def _check_arguments(plugin: Plugin, arguments: Mapping[str, Any], on: str) -> object:
     created, problems = try_to_create(plugin, arguments, on)
     if problems:
         # For a key that belongs next to `with` rather than inside it, suggest moving the key.
-        beside = _keys_beside(kind)
+        beside = _keys_beside(plugin.kind)
         raise _located([(key, text, BESIDE if key in beside else hint) for key, text, hint in problems])
-    if kind != "monkey":
+    if plugin.kind != "monkey":
         return None
     if problems := _fault_problems(plugin, created, arguments, on):
         raise _located(problems)
@@ -129,7 +142,7 @@ def try_to_create(plugin: Plugin, arguments: Mapping[str, Any], on: str = "") ->
     except (ValueError, TypeError) as error:
         return None, [("", str(error), "")]
     except Exception as error:  # noqa: BLE001 - a plug-in may raise anything: it is one mistake in the configuration, not a traceback
-        return None, [("", f"{plugin.name} cannot be created: {type(error).__name__}: {error}", "")]
+        return None, [("", f"{plugin.name} cannot be created: {describe_error(error)}", "")]
     missing = missing_members(created, Monkey) if plugin.kind == "monkey" else []
     if not missing:
         return created, []

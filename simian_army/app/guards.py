@@ -15,7 +15,7 @@ from simian_army.core.fault_options import FaultKinds
 from simian_army.core.model.entities import Target
 from simian_army.core.model.proxy_faults import RESTART_FAULT, RESTART_USE
 from simian_army.core.model.resilience.names import TEST_POD
-from simian_army.core.plugins.discovery import CONFORMITY, installed, pick
+from simian_army.core.plugins.discovery import CONFORMITY, describe_error, installed, pick
 from simian_army.core.plugins.protocols import ConfiguredMonkey, Guard, Monkey, Platform
 from simian_army.core.util.clock import SystemClock
 from simian_army.core.util.values import LazyMapping, Value, replace
@@ -290,7 +290,7 @@ def _load_guard(section: GuardPlugin) -> Guard:
     try:
         return ThirdPartyGuard(section.use, partial(plugin.make, **section.with_))
     except Exception as error:  # noqa: BLE001 - whatever a plug-in raises, held faults must still be reverted
-        return MissingGuard(section.use, f"{type(error).__name__}: {error}")
+        return MissingGuard(section.use, describe_error(error))
 
 
 def _policies_guard(safety: Safety, platforms: Mapping[str, Platform]) -> PoliciesGuard | None:

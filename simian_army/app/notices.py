@@ -8,7 +8,7 @@ from functools import partial
 from typing import TYPE_CHECKING, Any
 
 from simian_army.core.events.event import Listener, notify_all
-from simian_army.core.plugins.discovery import installed
+from simian_army.core.plugins.discovery import describe_error, installed
 from simian_army.core.plugins.protocols import Checked, Notice, Notifier
 from simian_army.core.util.clock import Clock
 from simian_army.core.util.errors import ConfigError, Mistake, PluginError
@@ -94,9 +94,13 @@ class MissingNotifier(Value):
 
 def _load_notifier(name: str, arguments: Mapping[str, Any]) -> Notifier:
     plugin = installed("notifier").get(name)
-    if plugin is not None and plugin.make is not None:
-        notifier: Notifier = plugin.make(**arguments)
-        return notifier
     error = plugin.error if plugin else "the plug-in is not installed"
+    if plugin is not None and plugin.make is not None:
+        try:
+            notifier: Notifier = plugin.run(partial(plugin.make, **arguments))
+        except Exception as raised:  # noqa: BLE001 - whatever a plug-in raises, held faults must still be reverted
+            error = describe_error(raised)
+        else:
+            return notifier
     warn("cannot load the notifier; its notifications will not be sent", notifier=name, why=error)
     return MissingNotifier(name, error)

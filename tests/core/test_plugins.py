@@ -86,3 +86,12 @@ def test_of_two_packages_with_one_name_the_first_on_the_path_counts(
         (package / "entry_points.txt").write_text(f"[simian_army.monkeys]\nacme = {folder}:Monkey\n")
     monkeypatch.setattr(sys, "path", [str(tmp_path / "first"), str(tmp_path / "second")])
     assert [point.value for point in plugins.entry_points()] == ["first:Monkey"]
+
+
+def test_package_with_malformed_entry_points_is_ignored(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
+    package = tmp_path / "odd-1.dist-info"
+    package.mkdir()
+    (package / "METADATA").write_text("Name: odd\nVersion: 1\n")
+    (package / "entry_points.txt").write_text("[simian_army.guards]\npay-day\n")
+    monkeypatch.syspath_prepend(tmp_path)
+    assert "pod-evict" in {point.name for point in plugins.entry_points()}

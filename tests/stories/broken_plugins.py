@@ -4,7 +4,7 @@ from __future__ import annotations
 
 import sys
 import threading
-from typing import Any
+from typing import TYPE_CHECKING, Any
 
 from simian_army import annotation_key
 from simian_army.core.model.entities import Decision
@@ -13,6 +13,9 @@ from simian_army.core.util.values import replace
 from simian_army.faults.kubernetes.pod_delete import PodDelete
 from simian_army.faults.kubernetes.pod_evict import PodEvict
 from simian_army.monkeys.chaos import ChaosMonkey
+
+if TYPE_CHECKING:
+    from collections.abc import Sequence
 
 release = threading.Event()
 """Whatever hangs waits for this."""
@@ -149,3 +152,35 @@ class SparesGold:
     def __call__(self, scene: Scene) -> Decision:
         tiers = [(level.labels or {}).get(annotation_key("example.com/tier")) for level in scene.fault.target.levels]
         return Decision(self.name, allowed="gold" not in tiers, reason=f"tiers: {tiers}")
+
+
+class HasTypeOnlyAnnotation(Allows):
+    """A correct guard."""
+
+    def __init__(self, days: Sequence[int] = (25,)) -> None:
+        self.days = days
+
+
+class _Opaque(type):
+    @property
+    def __signature__(cls) -> Any:
+        raise RuntimeError("no signature")
+
+
+class CannotBeInspected(Allows, metaclass=_Opaque):
+    pass
+
+
+class ExitsWhenCreated:
+    def __init__(self) -> None:
+        sys.exit(0)
+
+
+class MonkeyWithoutNeeds(ChaosMonkey):
+    def __init__(self) -> None:
+        super().__init__("pod-evict")
+        self.needs = None
+
+
+class FaultWithWrongOptions(PodDelete):
+    other_target_kinds = 5

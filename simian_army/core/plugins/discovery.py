@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import inspect
 import re
+from annotationlib import Format
 from collections.abc import Callable, Iterable, Iterator, Mapping, Sequence
 from functools import cache, partial
 from importlib.metadata import Distribution, EntryPoint, distributions
@@ -17,7 +18,7 @@ from simian_army.core.util.errors import PluginError
 from simian_army.core.util.grouping import group_by
 from simian_army.core.util.text import suggest
 from simian_army.core.util.threads import TimeLimited
-from simian_army.core.util.values import Value
+from simian_army.core.util.values import Value, replace
 
 _RENAMED_OPTIONS = {
     "at_most": "most_unavailable",
@@ -88,11 +89,19 @@ class Plugin(Value):
         """
         make: Any = partial(self.make, port) if self.make else None
         try:
-            kind: FaultKind = make() if self.is_built_in else TimeLimited().do(make)
+            kind: FaultKind = self.run(make)
         except Exception as error:  # a plug-in may raise anything
-            why = f"{type(error).__name__}: {error}"
+            why = describe_error(error)
             raise PluginError(f"cannot initialise the fault plug-in {self.name} from {self.origin}: {why}") from error
         return kind
+
+    def run[T](self, work: Callable[[], T]) -> T:
+        """Call a function that runs the plug-in's code. A third party's code gets a time limit, and cannot exit.
+
+        Raises:
+            Exception: the call took too long, or raised an error.
+        """
+        return work() if self.is_built_in else TimeLimited().do(work)
 
     def create_monkey(self, arguments: Mapping[str, Any], platform: str) -> Monkey:
         """Create a monkey that targets the given platform.
@@ -171,7 +180,7 @@ class Plugin(Value):
         These are the parameters of ``fault``, and of every fault that the monkey injects by default.
         """
         assert self.make is not None  # noqa: S101 - callers have checked it
-        kinds = [parameter.kind for parameter in inspect.signature(self.make).parameters.values()]
+        kinds = [parameter.kind for parameter in _parameters_of(self.make).values()]
         if not isinstance(self.make, HasDefaultFaults) or inspect.Parameter.VAR_KEYWORD not in kinds:
             return {}
         faults = [installed("fault").get(name) for name in (fault, *self.make.default_faults.values())]
@@ -182,11 +191,16 @@ class Plugin(Value):
         """Return the named parameters of the plug-in's constructor."""
         assert self.make is not None  # noqa: S101 - callers have checked it
         without_name = (inspect.Parameter.VAR_POSITIONAL, inspect.Parameter.VAR_KEYWORD)
-        return [
-            (n, p)
-            for n, p in inspect.signature(self.make, eval_str=True).parameters.items()
-            if p.kind not in without_name
-        ]
+        parameters = _parameters_of(self.make).items()
+        return [(name, parameter) for name, parameter in parameters if parameter.kind not in without_name]
+
+
+def describe_error(error: BaseException) -> str:
+    """Return the type and message of a plug-in's error, or only its type if the message cannot be printed."""
+    try:
+        return f"{type(error).__name__}: {error}"
+    except Exception:  # noqa: BLE001 - the plug-in wrote the error's `__str__`
+        return type(error).__name__
 
 
 def documented_parameters(make: object) -> Mapping[str, str]:
@@ -219,12 +233,17 @@ def entry_points() -> Sequence[EntryPoint]:
     This is twice as fast as ``importlib.metadata.entry_points``, which parses the entry points of every installed
     package.
     """
-    packages = [
-        package for package in distributions() if "[simian_army." in (package.read_text("entry_points.txt") or "")
-    ]
+    packages = [package for package in distributions() if _provides_plugins(package)]
     if len(packages) > 1:  # if two have the same name, Python imports the first one on the path
         packages = [*{package.name: package for package in reversed(packages)}.values()]
     return [point for package in packages for point in package.entry_points]
+
+
+def _provides_plugins(package: Distribution) -> bool:
+    try:
+        return "[simian_army." in (package.read_text("entry_points.txt") or "") and bool(package.entry_points)
+    except TypeError, ValueError:  # its entry points are malformed, so its plug-ins count as not installed
+        return False
 
 
 def _by_name(points: Iterable[EntryPoint]) -> Mapping[str, Sequence[EntryPoint]]:
@@ -284,8 +303,13 @@ def _after_comma(suggestion: str) -> str:
 
 
 def _type_and_default(parameter: inspect.Parameter) -> str:
-    words = str(parameter).partition(":")[2].strip() or str(parameter)
-    return words.replace("collections.abc.", "").replace("typing.", "")
+    annotation = "Any" if parameter.annotation is parameter.empty else parameter.annotation
+    return annotation if parameter.default is parameter.empty else f"{annotation} = {parameter.default!r}"
+
+
+def _parameters_of(make: Callable[..., Any]) -> Mapping[str, inspect.Parameter]:
+    """Return a constructor's parameters. Their annotations stay text, because they may name types that are absent."""
+    return inspect.signature(make, annotation_format=Format.STRING).parameters
 
 
 def _load(kind: str, name: str, points: Sequence[EntryPoint]) -> Plugin:
@@ -293,23 +317,31 @@ def _load(kind: str, name: str, points: Sequence[EntryPoint]) -> Plugin:
     if len(origins) > 1:
         error = f"multiple packages provide this plug-in: {' and '.join(origins)}; uninstall all but one"
         return Plugin(kind, name, ", ".join(origins), error=error)
-    point = points[-1]
-    origin = origins[0]
+    plugin = Plugin(kind, name, origins[0])
+    load = partial(_import, plugin, points[-1])
     try:
-        make = point.load() if origin.startswith(f"{OURS} ") else TimeLimited(IMPORT).do(point.load)
-    except KeyboardInterrupt:
-        raise
-    except BaseException as error:  # noqa: BLE001 - a plug-in may raise anything, also SystemExit: it is then disabled
-        return Plugin(kind, name, origin, error=f"{type(error).__name__}: {error}")
+        return load() if plugin.is_built_in else TimeLimited(IMPORT).do(load)
+    except Exception as error:  # noqa: BLE001 - a plug-in may raise anything: it is then disabled
+        return replace(plugin, error=describe_error(error))
+
+
+def _import(plugin: Plugin, point: EntryPoint) -> Plugin:
+    """Import a plug-in and read its declarations, so that any error in them disables it instead of a later command."""
+    make = point.load()
     if not callable(make):
-        return Plugin(kind, name, origin, error=f"{point.value} is not a class")
-    renamed = [f"{old} to {new}" for old, new in _RENAMED_OPTIONS.items() if kind == "fault" and hasattr(make, old)]
-    if renamed:
-        return Plugin(kind, name, origin, error=f"{point.value} uses former names: rename {', '.join(renamed)}")
-    lacks = missing_members(make) if kind == "fault" else []
-    if lacks:
-        return Plugin(kind, name, origin, error=f"{point.value} lacks {', '.join(lacks)}: see simian_army.FaultKind")
-    return Plugin(kind, name, origin, make)
+        return replace(plugin, error=f"{point.value} is not a class")
+    if plugin.kind == "fault":
+        if renamed := [f"{old} to {new}" for old, new in _RENAMED_OPTIONS.items() if hasattr(make, old)]:
+            return replace(plugin, error=f"{point.value} uses former names: rename {', '.join(renamed)}")
+        if lacks := missing_members(make):
+            return replace(plugin, error=f"{point.value} lacks {', '.join(lacks)}: see simian_army.FaultKind")
+
+    imported = replace(plugin, make=make)
+    if not plugin.is_built_in and plugin.kind != "rule":
+        imported.parameters()
+        imported.undo_info()
+        imported.options.marked_kinds  # noqa: B018 - every revert reads them
+    return imported
 
 
 def _origin(point: EntryPoint) -> str:

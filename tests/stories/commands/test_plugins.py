@@ -18,6 +18,7 @@ from simian_army.engine.decisions.guards import ThirdPartyGuard
 from tests.stories import broken_plugins
 from tests.stories.shop import CORDON_NODES, EVICT_PODS, NOON, Shop, denials, events, monkey, revert_all, run_monkey
 from tools.cluster.waiting import until
+from tools.command import run_simian
 
 Install = Callable[..., None]
 USE_GUARD = "guards: [{use: theirs}]"
@@ -92,6 +93,47 @@ def test_guards_that_break_deny_new_faults_and_held_ones_are_reverted(shop: Shop
         revert_all(app)
     assert shop.cordoned() == []
     assert shop.evictions() == 0
+
+
+def test_annotation_may_name_a_type_that_is_imported_only_for_type_checkers(shop: Shop, install: Install) -> None:
+    install("HasTypeOnlyAnnotation")
+    shop.configure(EVICT_PODS, safety="guards: [{use: theirs, with: {days: [1]}}]")
+    assert installed("guard")["theirs"].parameters() == {"days": "Sequence[int] = (25,)"}
+    with shop.app() as app:
+        assert run_monkey(app, "pods").taken
+
+
+@pytest.mark.slow
+@pytest.mark.parametrize(
+    ("kind", "name"),
+    [
+        ("guard", "HasTypeOnlyAnnotation"),
+        ("guard", "CannotBeInspected"),
+        ("monkey", "ExitsWhenCreated"),
+        ("monkey", "HangsWhenCreated"),
+        ("monkey", "MonkeyWithoutNeeds"),
+        ("notifier", "ExitsWhenCreated"),
+        ("fault", "FaultWithWrongOptions"),
+    ],
+)
+def test_plug_in_cannot_stop_a_halt_or_a_revert(shop: Shop, install: Install, kind: str, name: str) -> None:
+    with shop.app() as app:
+        assert run_monkey(app, "nodes").taken
+    install(name, kind)
+    their_monkeys = {
+        "monkey": ["{name: odd, use: theirs, on: kubernetes, schedule: {every: 1h}}"],
+        "fault": [monkey("odd", "theirs")],
+    }
+    shop.configure(
+        CORDON_NODES,
+        *their_monkeys.get(kind, ()),
+        safety=USE_GUARD if kind == "guard" else "",
+        more="notices: [{use: theirs}]" if kind == "notifier" else "",
+    )
+
+    assert run_simian("halt", cwd=shop.config.parent).returncode == 0
+    assert run_simian("revert", "--all", cwd=shop.config.parent).returncode == 0
+    assert shop.cordoned() == []
 
 
 @pytest.mark.slow
