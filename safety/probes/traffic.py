@@ -98,7 +98,7 @@ class ServiceClient(Value):
         request = self.name if self.caller else f"{self.name}: GET {self.address.path}"
         detail = f"{request} returned {response.status}"
         if response.status in SUCCESS:
-            return Response(fine=True, detail=detail, took=took)
+            return Response(fine=True, detail=detail, took=took, status=response.status)
         return replace(Response.of_error_status(response.status, detail, took), is_from_mesh=_is_from_mesh(response))
 
     def _exchange(self) -> HttpResponse | None:

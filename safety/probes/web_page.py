@@ -2,13 +2,15 @@
 
 from __future__ import annotations
 
+from collections.abc import Callable
 from importlib import import_module
 from typing import ClassVar
 
 from simian_army.core.model.entities import Target
 from simian_army.core.util.errors import PlatformError
 from simian_army.core.util.values import Value
-from simian_army.measuring.request_stream import Response, error_of
+from simian_army.measuring.request_stream import STALLED, Response, error_of
+from simian_army.measuring.stalls import STALLS
 from simian_army.platforms.probe_server import ProbeServer, redirected
 from simian_army.safety.probes.probe import Limit, ProbeRequest, ProbeResult
 
@@ -21,6 +23,7 @@ class WebPageProbe(Value):
     - ``within``: the maximum time for the complete response, in milliseconds. If None, only the timeout applies.
     - ``silence_is_bad``: if true, the probe fails when the server does not respond. If false, the result is
       inconclusive, since the URL may be wrong.
+    - ``read_stalls``: returns the total seconds for which this process has been unable to run.
     """
 
     server: ProbeServer
@@ -28,6 +31,7 @@ class WebPageProbe(Value):
     contains: str = ""
     within: float | None = None
     silence_is_bad: bool = False
+    read_stalls: Callable[[], float] = STALLS.read
 
     same_for_all: ClassVar[bool] = True
 
@@ -70,13 +74,26 @@ class WebPageProbe(Value):
             words = f"{self.where}: the response body (HTTP {response.status}) does not contain {self.contains!r}"
             return Response(fine=False, detail=words, took=took)
         if self.within is None:
-            return Response(fine=True, detail=f"{self.where}: returned {response.status}", took=took)
+            words = f"{self.where}: returned {response.status}"
+            return Response(fine=True, detail=words, took=took, status=response.status)
         words = f"{self.where}: returned {response.status} after {took:.0f} ms; the limit is {self.within:g} ms"
-        return Response(took <= self.within, words, took)
+        if took > self.within:
+            return Response(fine=False, detail=words, took=took, missed_limit=self.within)
+        return Response(fine=True, detail=words, took=took, status=response.status)
 
     def _check(self) -> ProbeResult:
-        response = self.send()
-        return ProbeResult(bool(response.fine), response.detail, value=response.took)
+        """Request the page, and repeat that once if this process's own delay can explain a failure."""
+        for _ in range(2):
+            started = self.server.clock.monotonic()
+            earlier_stalls = self.read_stalls()
+            response = self.send()
+            if not response.is_due_to_stall(
+                self.server.clock.monotonic() - started, self.read_stalls() - earlier_stalls
+            ):
+                return ProbeResult(bool(response.fine), response.detail, value=response.took)
+        return ProbeResult(
+            fine=False, words=f"{self.where}: a request could not be timed, because {STALLED}", doubt=True
+        )
 
     def _expected(self) -> str:
         return " or ".join(map(str, self.statuses))

@@ -2,11 +2,11 @@
 
 from __future__ import annotations
 
-from collections import defaultdict
+from collections import Counter, defaultdict
 from collections.abc import Iterable, Sequence
 from math import ceil
 
-from simian_army.core.evidence.fault_evidence import FailedRequests, ProbeEvidence, RequestError
+from simian_army.core.evidence.fault_evidence import Deflected, FailedRequests, ProbeEvidence, RequestError
 from simian_army.core.model.proxy_faults import RESTART_ADVICE, RESTARTED_ADVICE, CallerExposure, Errors
 from simian_army.core.model.reasons import Code, Reason
 from simian_army.core.util.values import replace
@@ -67,6 +67,7 @@ def with_requests(probe: ProbeEvidence, stream: RequestStream, fault: FaultTimel
     history = list(stream.history)
     own = [request for request in history if request.pace != "baseline" and (not fault or fault.includes(request))]
     probe = with_failures(probe, own, fault)
+    probe = _with_deflections(probe, history, list(stream.throttled), fault)
     if not totals.is_evidence:
         return replace(probe, connections=len(own) if probe.only_connects else 0)
     # Response times are compared with those before the first step, so only the other steps' failures are left out.
@@ -138,6 +139,21 @@ def no_traffic(*, has_restarts: bool) -> Reason:
     """Return why a run is inconclusive if its proxy pods saw nothing but their own probes."""
     advice = RESTARTED_ADVICE if has_restarts else f"run it while the callers have traffic, and {RESTART_ADVICE}"
     return Reason(Code.NO_TRAFFIC, f"no client's connection crossed the proxy, so nothing was tested; {advice}")
+
+
+def _with_deflections(
+    probe: ProbeEvidence, history: Sequence[SentRequest], throttled: Sequence[SentRequest], fault: FaultTimeline | None
+) -> ProbeEvidence:
+    """Return a probe's evidence with the responses that show nothing about the application."""
+    successes = [request for request in history if not (request.has_failed or request.is_unknown)]
+    redirects = [request for request in successes if request.is_redirect]
+    statuses = Counter(
+        request.status
+        for request in (*redirects, *throttled)
+        if request.pace != "baseline" and (not fault or fault.includes(request))
+    )
+    deflected = tuple(Deflected(status, count) for status, count in statuses.most_common())
+    return replace(probe, deflected=deflected, only_redirects=bool(redirects) and len(redirects) == len(successes))
 
 
 def _onset(at: float, fault: FaultTimeline) -> Stage:

@@ -11,6 +11,7 @@ from collections.abc import Callable, Sequence
 from contextlib import suppress
 from functools import partial
 from math import inf
+from statistics import median
 from typing import Protocol, runtime_checkable
 
 from msgspec import Struct, field
@@ -40,14 +41,21 @@ CROWDED = 100
 NOTABLE_STALL = 2.0
 """The seconds from which a pass mentions a stall of this process, because a brief outage could hide in it."""
 
+SKIPS_REQUESTS = 0.3
+"""The seconds from which a stall costs so many requests that the high rate is extended by its length."""
+
 LONGEST_STALL = 10.0
 """The seconds of a stall after which a route's state is unknown. That is a third of the time at the high rate."""
 
+RECENT_REQUESTS = 20
+"""How many of a route's latest requests show how long a response may take."""
+
 TOO_MANY_REQUESTS = 429
+
+STALLED = "Simian Army's own process was stalled; check its CPU limit"
 
 _OVERDUE = 1.0  # seconds past the timeout after which a request is abandoned: a DNS lookup cannot be interrupted
 _ROUNDING = 0.001  # seconds
-_STALLED = "Simian Army's own process was stalled; check its CPU limit"
 
 
 class Response(Value):
@@ -55,6 +63,8 @@ class Response(Value):
 
     ``fine`` is whether the request succeeded, or None if it could not be sent. ``took`` is in milliseconds.
     ``error`` and ``status`` describe a failure, which ``is_from_mesh`` if a mesh's proxy made the status up.
+    A success may have a ``status`` too, which reveals a redirect. If a response failed only because it was too slow,
+    ``missed_limit`` is that limit, in milliseconds.
     """
 
     fine: bool | None
@@ -64,12 +74,26 @@ class Response(Value):
     error: RequestError = "other"
     status: int = 0
     is_from_mesh: bool = False
+    missed_limit: float | None = None
 
     @classmethod
     def of_error_status(cls, status: int, detail: str, took: float) -> Response:
         """Return the result of a request whose response had an unexpected status."""
         is_throttled = status == TOO_MANY_REQUESTS
         return cls(fine=False, detail=detail, took=took, is_throttled=is_throttled, error="error status", status=status)
+
+    def is_due_to_stall(self, seconds: float, stalled: float, usual: float = 0.0) -> bool:
+        """Return True if the request missed a time limit, and this process's own delay can explain that.
+
+        The request lasted ``seconds``, of which the process was ``stalled`` for some. A timeout does not show how long
+        the response would have taken, so the stalls must have used most of the time, or left less than the ``usual``
+        seconds that the route needs.
+        """
+        if self.fine is not False or stalled <= 0:
+            return False
+        if self.missed_limit is not None:
+            return (self.took or 0) - stalled * 1000 <= self.missed_limit
+        return self.error == "timed out" and seconds - stalled < max(stalled, usual)
 
 
 def error_of(error: BaseException | None) -> RequestError:
@@ -152,7 +176,7 @@ class RequestStream(Struct):
     - ``slowed``: why the request rate was lowered; empty if it was not.
     - ``is_throttled``: true if the latest response was HTTP 429.
     - ``is_sending``: true while the high rate applies.
-    - ``history``: the requests so far, including those of the baseline.
+    - ``history``: the requests so far, including those of the baseline. ``throttled`` has those that got a 429 instead.
     """
 
     source: RequestSource
@@ -162,6 +186,7 @@ class RequestStream(Struct):
     is_throttled: bool = False
     is_sending: bool = False
     history: list[SentRequest] = field(default_factory=list)
+    throttled: list[SentRequest] = field(default_factory=list)
     _unread: list[_Request] = field(default_factory=list)
     _awaited: _Request | None = None
     _fast_until: float = 0.0
@@ -311,13 +336,13 @@ class RequestStream(Struct):
             total = source.read_stalls()
             seconds = max(0.0, total - self._known_stalls)
             self._known_stalls = total
-            if self.is_sending:
+            if self.is_sending and seconds >= SKIPS_REQUESTS:
                 self._fast_until += seconds
             if seconds < NOTABLE_STALL or not self._has_baseline:
                 return
 
             self._unmeasured_seconds += seconds
-            gap = f"no requests were sent for {self._unmeasured_seconds:.0f} s, because {_STALLED}"
+            gap = f"no requests were sent for {self._unmeasured_seconds:.0f} s, because {STALLED}"
             self.source = replace(source, template=replace(source.template, caveat=gap))
             if seconds >= LONGEST_STALL:
                 unsent = _Request(self.clock.monotonic(), self._timestamp(), "single", Response(None, gap))
@@ -341,7 +366,9 @@ class RequestStream(Struct):
             request.response = self._get_response(request)
         except Exception as error:  # noqa: BLE001 - a failure on our side makes the result unknown
             request.response = Response(None, f"{self.source.template.probe}: {type(error).__name__}: {error}")
-        request.seconds = self.clock.monotonic() - request.sent
+        # A timeout that stands keeps its full length, but an error that we read late must not look like a hang.
+        is_error = request.response.fine is False and request.response.error != "timed out"
+        request.seconds = max(0.0, self._running_time(request)) if is_error else self.clock.monotonic() - request.sent
         if request.response.is_throttled:
             self.slowed = self.slowed or f"the request rate was lowered after a {TOO_MANY_REQUESTS} response"
         request.done.set()
@@ -359,16 +386,16 @@ class RequestStream(Struct):
             request.earlier_stalls = stalls
         response = self.source.send()
         if self._is_due_to_stall(request, response):
-            return Response(None, f"{self.source.template.probe}: a request could not be timed, because {_STALLED}")
+            return Response(None, f"{self.source.template.probe}: a request could not be timed, because {STALLED}")
         return response
 
     def _is_due_to_stall(self, request: _Request, response: Response) -> bool:
-        """Return True if a request may have missed a time limit, and this process was stalled for most of its time."""
-        may_be_late = response.fine is False and response.error in ("timed out", "other")
-        if not (may_be_late or self._exceeds_owner_timeout(response)):
-            return False
+        if self._exceeds_owner_timeout(response):
+            response = replace(response, fine=False, missed_limit=(self.source.limits.timeout or 0) * 1000)
+        recent = [each.took or 0 for each in self.history[-RECENT_REQUESTS:] if not each.has_failed]
+        usual = median(recent) / 1000 if recent else 0.0
         stalled = self.source.read_stalls() - request.earlier_stalls
-        return stalled > self._running_time(request)
+        return response.is_due_to_stall(self.clock.monotonic() - request.sent, stalled, usual)
 
     def _running_time(self, request: _Request) -> float:
         """Return the seconds since a request was sent, without this process's stalls."""
@@ -398,7 +425,9 @@ class RequestStream(Struct):
             with self._lock:
                 self._unread.remove(request)
             self.is_throttled = response.is_throttled
-            if not response.is_throttled:
+            if response.is_throttled:
+                self.throttled.append(_sent_request(request, response))
+            else:
                 taken.append(_sent_request(request, response))
         self.history += taken
         return taken

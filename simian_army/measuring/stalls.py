@@ -11,17 +11,20 @@ from msgspec import Struct, field
 from simian_army.core.util.clock import Clock, SystemClock
 from simian_army.core.util.threads import start_thread
 
-HEARTBEAT = 0.1  # seconds
+HEARTBEAT = 0.05  # seconds
 
-SHORTEST = 0.3
-"""The shortest gap between heartbeats that is a stall, in seconds. Shorter ones are common on a busy node."""
+JITTER = 0.03
+"""The seconds by which a heartbeat may be late in a healthy process. Longer delays add up, as under a CPU limit."""
 
 IDLE_AFTER = 60.0
 """The seconds without a read of the timer after which the heartbeat stops, so that an idle agent stays idle."""
 
 
 class StallTimer(Struct):
-    """Adds up the gaps in a heartbeat, which starts when the timer is read. Thread-safe."""
+    """Adds up the delays of a heartbeat, which starts when the timer is read. Thread-safe.
+
+    Only the heartbeat counts as a sign of life. In a starved process, some thread runs often while each waits long.
+    """
 
     clock: Clock
     spawn: Callable[[Callable[[], None]], None] = start_thread
@@ -32,28 +35,28 @@ class StallTimer(Struct):
 
     def read(self) -> float:
         """Return the total length of the stalls so far, in seconds."""
-        with self._lock, suppress(RuntimeError):  # no thread is available, so the next call tries again
-            if not self._beats_left:
-                self._last_beat = self.clock.monotonic()
-                self.spawn(self._beat_until_idle)
-            self._beats_left = round(IDLE_AFTER / HEARTBEAT)
-            self._beat()  # after a stall, this thread may run before the heartbeat's
-        return self._total
+        with self._lock:
+            with suppress(RuntimeError):  # no thread is available, so the next call tries again
+                if not self._beats_left:
+                    self._last_beat = self.clock.monotonic()
+                    self.spawn(self._beat_until_idle)
+                self._beats_left = round(IDLE_AFTER / HEARTBEAT)
+            return self._total + self._delay()  # after a stall, this thread may run before the heartbeat's
 
     def _beat_until_idle(self) -> None:
         while True:
             self.clock.wait(threading.Event(), HEARTBEAT)
             with self._lock:
-                self._beat()
+                self._total += self._delay()
+                self._last_beat = self.clock.monotonic()
                 self._beats_left -= 1
                 if not self._beats_left:
                     return
 
-    def _beat(self) -> None:
-        now = self.clock.monotonic()
-        if now - self._last_beat >= SHORTEST:
-            self._total += now - self._last_beat
-        self._last_beat = now
+    def _delay(self) -> float:
+        """Return the seconds by which the next heartbeat is overdue."""
+        delay = self.clock.monotonic() - self._last_beat - HEARTBEAT
+        return delay if delay >= JITTER else 0.0
 
 
 STALLS = StallTimer(SystemClock())

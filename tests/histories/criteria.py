@@ -11,6 +11,7 @@ from tests.histories.truth import (
     DISTURBANCES,
     MISSING_EVIDENCE,
     NOISE,
+    OBSCURING,
     History,
     draw_history,
     draw_retest,
@@ -112,7 +113,7 @@ CRITERIA = (
     ),
     Criterion(SERIOUS_NOT_FAILED, 0.01, lambda trial: trial.truth.is_serious, _is_unexplained),
     _false_failures("", 0.001),
-    *(_false_failures(disturbance, 0.01) for disturbance in DISTURBANCES),
+    *(_false_failures(disturbance, 0.01) for disturbance in (*DISTURBANCES, *OBSCURING)),
     Criterion(
         UNDECIDED,
         0.01,

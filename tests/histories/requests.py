@@ -50,9 +50,9 @@ DELAYS = ("delay", "delay with restarts")
 PACKET_FAULTS = ("blackhole", "cut-off")
 
 
-def run(history: History, retested: EarlierFailure | None) -> Trial:
+def run(history: History, retested: EarlierFailure | None, simulation: Simulation | None = None) -> Trial:
     """Measure a history as the engine does, and return the verdict."""
-    simulation = Simulation(history)
+    simulation = simulation or Simulation(history)
     result = simulation.inject() or simulation.follow()
     truth = _find_truth(history, simulation.service)
     if result:
@@ -129,6 +129,7 @@ class Simulation:
             self.service.is_clean = False
 
         self.clock = FakeClock()
+        self.stream_type = VirtualStream
         self.is_open = True
         self.recovered_at = history.seconds
         self.ends_at = self.observed_at if history.fault == "crash" else history.seconds
@@ -248,7 +249,7 @@ class Simulation:
             recovery_limit=timedelta(seconds=RECOVERY_LIMIT),
             find_traffic=lambda _affected: [source],
             find_pod_traffic=lambda _pod: [source],
-            stream_type=VirtualStream,
+            stream_type=self.stream_type,
         )
         return RunMeasurements(
             context,

@@ -14,6 +14,7 @@ SOURCES = (
     ("balancer", HISTORIES),
     ("counters", HISTORIES),
     ("requests", HISTORIES),
+    pytest.param("obscured", HISTORIES // 5, marks=pytest.mark.slow),
     pytest.param("expected_errors", HISTORIES // 5, marks=pytest.mark.slow),  # each has minutes of failing requests
 )
 """The modules in this folder that drive a source of evidence, and how many histories each one gets."""

@@ -4,13 +4,16 @@ import math
 
 import pytest
 
+from simian_army.core.evidence.fault_evidence import ProbeEvidence
 from simian_army.core.util.values import replace
-from simian_army.measuring import baseline, outages, partial_outage, route_rules
+from simian_army.measuring import baseline, outages, partial_outage, route_rules, stalls
+from simian_army.measuring.request_stream import Response
 from simian_army.measuring.run_measurements import RunMeasurements
 from simian_army.measuring.sampling import SteadyStateRecord
 from simian_army.measuring.timeline import FaultTimeline
+from simian_army.results.base.sent_requests import SentRequest
 from simian_army.results.verdict import rules as verdict
-from tests.histories import expected_errors, requests
+from tests.histories import expected_errors, obscured, requests
 from tests.histories.disabled_rules import assert_needed, disturbed_by, harmed, harmless, returning
 from tests.histories.expected_errors import with_expected_errors
 
@@ -84,6 +87,14 @@ CHANGES_WITH_EXPECTED_ERRORS = {
     "recovers_within": (ignoring(recovers_by=-math.inf), lambda h: harmless(h) and h.recovers_within == 10),
 }
 
+CHANGES_WHILE_OBSCURED = {
+    "only redirects": ((SentRequest, "is_redirect", False), "only redirects", harmed),
+    "redirects": ((SentRequest, "is_redirect", False), "redirects", harmed),
+    "rate limit": ((ProbeEvidence, "has_gap", False), "rate limit", harmed),
+    "stalls": ((Response, "is_due_to_stall", returning(False)), "stalls", harmless),
+    "short stalls": ((stalls, "JITTER", 0.3), "stalls", harmless),
+}
+
 
 @pytest.mark.slow
 @pytest.mark.parametrize("rule", CHANGES)
@@ -96,6 +107,13 @@ def test_disabled_rule_breaks_a_criterion(rule):
 def test_disabled_rule_for_expected_errors_breaks_a_criterion(rule):
     change, is_relevant = CHANGES_WITH_EXPECTED_ERRORS[rule]
     assert_needed(expected_errors.run, change, lambda history: is_relevant(with_expected_errors(history)))
+
+
+@pytest.mark.slow
+@pytest.mark.parametrize("rule", CHANGES_WHILE_OBSCURED)
+def test_disabled_rule_for_obscured_routes_breaks_a_criterion(rule):
+    change, obstacle, condition = CHANGES_WHILE_OBSCURED[rule]
+    assert_needed(obscured.run, change, lambda h: condition(h) and obscured.draw_obstacle(h) == obstacle)
 
 
 @pytest.mark.registry

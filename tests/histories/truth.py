@@ -42,6 +42,9 @@ NOISE: tuple[Disturbance, ...] = ("steady errors", "clumps")
 MISSING_EVIDENCE = DISTURBANCES[DISTURBANCES.index("young Service") :]
 """With these, serious harm may be inconclusive."""
 
+OBSCURING = ("only redirects", "redirects", "rate limit", "stalls")
+"""What hides a service from test requests. Only the driver ``obscured`` adds these disturbances."""
+
 UNREADABLE: tuple[Disturbance, ...] = ("failed queries", "Prometheus restart")
 
 PAST = 4500.0

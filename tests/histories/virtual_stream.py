@@ -68,10 +68,17 @@ class VirtualStream(RequestStream):
 
     def _send_at(self, sent, pace):
         at = self.clock.now().timestamp() - (self.clock.monotonic() - sent)
-        request = _Request(sent, round(at, 3), pace, *self.source.send.respond(at), _Flag())
+        request = _Request(sent, round(at, 3), pace, done=_Flag())
+        self._respond(request)
         self._unread.append(request)
         self.in_flight.append(request)
         return request
+
+    def _respond(self, request):
+        at = self.clock.now().timestamp() - (self.clock.monotonic() - request.sent)
+        request.response, request.seconds = self.source.send.respond(at)
+        if request.response.is_throttled:
+            self.slowed = "429"
 
 
 class _Flag:

@@ -78,6 +78,13 @@ class FailedRequests(Value, omit_defaults=True):
     median_ms: float | None = None
 
 
+class Deflected(Value):
+    """The ``count`` of requests that got this redirect or 429 ``status``, which shows nothing about the application."""
+
+    status: int
+    count: int
+
+
 class Replacement(Value):
     """A pod (``namespace/name``) that was created after the injection, and the Unix time at which it turned ready."""
 
@@ -188,6 +195,7 @@ class ProbeEvidence(Value, omit_defaults=True):
     - ``failing_seconds``: for how long its requests failed, apart from isolated errors.
     - ``harm_began``: the Unix time at which the outage of a ``broken`` probe began. Isolated errors do not count.
     - ``limits``: what a configured probe accepts. ``caveat``: why it may have missed harm.
+    - ``deflected``: the redirects and 429s after the baseline. ``only_redirects``: nothing else ever succeeded.
     """
 
     name: str
@@ -216,6 +224,13 @@ class ProbeEvidence(Value, omit_defaults=True):
     limits: ProbeLimits | None = None
     delay_times: DelayTimes | None = None
     caveat: str = ""
+    deflected: tuple[Deflected, ...] = ()
+    only_redirects: bool = False
+
+    @property
+    def has_gap(self) -> bool:
+        """True if a route that can show an outage got redirects or 429s instead, which may have hidden one."""
+        return bool(self.deflected) and not self.only_redirects
 
     @property
     def failed(self) -> int:

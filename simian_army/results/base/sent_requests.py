@@ -38,7 +38,7 @@ class RequestSecond(Value, array_like=True):
 class SentRequest(Value):
     """One request: when it was sent, as a Unix timestamp, and its response time in milliseconds, if it has one.
 
-    - ``error``, ``status``: describe a failure. ``detail``: describes the result in words.
+    - ``error``, ``status``: describe a failure, or the ``status`` a success. ``detail``: describes the result in words.
     - ``seconds``: how long the request lasted, whether or not it got a response.
     - ``is_unknown``: it could not be sent, so it neither succeeded nor failed.
     - ``is_from_mesh``: a mesh's proxy made up the error status, because it got no response.
@@ -54,6 +54,11 @@ class SentRequest(Value):
     detail: str = ""
     is_unknown: bool = False
     is_from_mesh: bool = False
+
+    @property
+    def is_redirect(self) -> bool:
+        """True if the request succeeded with a redirect, which a layer in front of the application may have sent."""
+        return not self.has_failed and 300 <= self.status < 400
 
     @property
     def ended_at(self) -> float:

@@ -15,6 +15,9 @@ MOST_COMMANDS = 3
 _BALANCER_METRICS = Advice(
     "To measure the requests that a load balancer counts, set `platforms.aws.load_balancer_metrics: true`"
 )
+_NO_REDIRECT = Advice(
+    "To measure requests, name a route that does not redirect, in the annotation `simian-army/request` or in the probe"
+)
 _BY_OBSTACLE = {
     Code.OUTSIDE_CLUSTER: Advice(
         "To measure requests, run the fault inside the cluster, for example with `kubectl simian`. If this machine "
@@ -34,6 +37,8 @@ def advise_measuring(run: RunRecord) -> list[Advice]:
     probes = [probe for evidence in run.evidence for probe in evidence.probes]
     only_connected = sorted({probe.workload for probe in probes if probe.only_connects and probe.workload})
     steps = [_to_name_route(workload) for workload in only_connected[:MOST_COMMANDS]]
+    if any(probe.only_redirects for probe in probes):
+        steps.append(_NO_REDIRECT)
     steps += dict.fromkeys(_BY_OBSTACLE[reason.code] for reason in run.unmeasured if reason.code in _BY_OBSTACLE)
     if run.entry == BY_INJECT and any(map(_may_have_unread_balancer, run.injected)):
         return [_BALANCER_METRICS]

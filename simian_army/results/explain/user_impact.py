@@ -5,6 +5,7 @@ from __future__ import annotations
 from collections.abc import Collection, Iterable, Iterator, Sequence
 
 from simian_army.core.evidence.fault_evidence import FaultEvidence, ProbeEvidence
+from simian_army.core.util.text import counted
 from simian_army.results.base.phrases import duration_text, name_list, short_names
 from simian_army.results.base.sent_requests import RequestTotals
 from simian_army.results.verdict.real_work import lossy_services
@@ -12,6 +13,8 @@ from simian_army.results.verdict.real_work_notes import describe_errors, describ
 from simian_army.results.verdict.rules import SLOWER_BY_MS, slowed_or_failed
 
 NOT_MEASURED = "Not measured: no test requests were sent."
+
+MOST_DEFLECTED = 3
 
 
 def totals_of(probe: ProbeEvidence) -> RequestTotals:
@@ -53,9 +56,25 @@ def describe_users(
     if any(probe.workload and not (probe.requests or probe.connections) for probe in probes):
         gaps.append("The counts of the test requests were lost when another process took over.")
     tests = _describe_tests(totals, probes, callers, prefix="test " if real_work or gaps else "")
+    tests += describe_deflections(probes)
     if gaps and not (real_work or tests):
         return " ".join(("Not measured.", *gaps))
     return " ".join((*real_work, *tests, *gaps))
+
+
+def describe_deflections(probes: Iterable[ProbeEvidence]) -> list[str]:
+    """Name the redirects and 429s that make routes miss an outage, once for each recipient."""
+    sentences = dict[str, str]()
+    for probe in (probe for probe in probes if probe.deflected):
+        recipient = short_names(probe.workload or probe.name)
+        statuses = " or ".join(str(each.status) for each in probe.deflected)
+        if probe.only_redirects:
+            text = f"A route of {recipient} only redirected (status {statuses}), which shows nothing about its pages."
+        else:
+            requests = counted(sum(each.count for each in probe.deflected), "request")
+            text = f"{requests} to {recipient} got status {statuses}."
+        sentences.setdefault(recipient, text)
+    return list(sentences.values())[:MOST_DEFLECTED]
 
 
 def describe_losses(evidence: FaultEvidence, workload: str) -> str:
@@ -79,7 +98,8 @@ def describe_unmeasured_callers(callers: Collection[str]) -> str:
 
 def describe_counter_gaps(workloads: Collection[str]) -> str:
     """Return why a pass is only partly measured. ``workloads`` have a gap, and the reader may know of them."""
-    return f"the counters of {name_list(workloads) or 'a caller'} have a gap, which may hide an outage"
+    names = name_list(name or "a probe" for name in workloads)
+    return f"the measurements of {names or 'a caller'} have a gap, which may hide an outage"
 
 
 def _describe_tests(

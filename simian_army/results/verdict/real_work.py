@@ -70,11 +70,12 @@ def doubtful_workloads(evidence: FaultEvidence) -> set[str]:
 
 
 def interrupted_workloads(evidence: FaultEvidence) -> set[str]:
-    """Return the workloads whose counters usually measure them, but have a gap during the fault."""
+    """Return the workloads whose counters or routes usually measure them, but have a gap during the fault."""
     if evidence.has_unread_counters:
         return {workload.name for workload in evidence.workloads}
     counters: list[UserRequests | WorkerProgress] = [*evidence.user_requests, *evidence.progress]
-    return {counter.workload for counter in counters if counter.gap in INTERRUPTIONS}
+    interrupted = {counter.workload for counter in counters if counter.gap in INTERRUPTIONS}
+    return interrupted | {probe.workload for probe in evidence.probes if probe.has_gap}
 
 
 def has_counters(evidence: FaultEvidence) -> bool:
@@ -85,9 +86,10 @@ def has_counters(evidence: FaultEvidence) -> bool:
 def measured_workloads(evidence: FaultEvidence) -> set[str]:
     """Return the workloads whose test requests, real requests or progress were measured.
 
-    The empty name is among them if a probe from the configuration sent requests.
+    The empty name is among them if a probe from the configuration sent requests. Redirects measure nothing, because
+    they usually come before any work, as with a login or an upgrade to HTTPS.
     """
-    measured = {probe.workload for probe in evidence.probes if probe.requests}
+    measured = {probe.workload for probe in evidence.probes if probe.requests and not probe.only_redirects}
     measured.update(service.workload for service in measured_services(evidence))
     measured.update(worker.workload for worker in evidence.progress if not worker.gap)
     return measured

@@ -11,7 +11,7 @@ from contextlib import suppress
 from datetime import timedelta
 from typing import Any
 
-from simian_army.core.evidence.fault_evidence import FaultEvidence, WorkloadEvidence
+from simian_army.core.evidence.fault_evidence import FaultEvidence, ProbeEvidence, WorkloadEvidence
 from simian_army.core.evidence.real_work import UserRequests, WorkerProgress
 from simian_army.core.evidence.retests import EarlierFailure, Retest
 from simian_army.core.fault_options import FaultOptions
@@ -84,6 +84,9 @@ def judge_retest(  # noqa: C901, PLR0911 - an ordered list of cases
         return Retest(*about, "other experiment", failure.shortfall)
     if route := _find_unmeasured_route(failure, evidence):
         return Retest(*about, "not measured", f"{route} failed then, and was not measured", route)
+    if hidden := _find_route_with_gap(failure, evidence):
+        reason = f"{hidden.name} failed then, and now returned {hidden.deflected[0].status}, which may hide an outage"
+        return Retest(*about, "not measured", reason, hidden.name)
     if probe := _find_laxer_probe(failure, evidence):
         return Retest(
             *about, "other experiment", f"{probe} had laxer limits than when it failed, or another check", probe
@@ -122,6 +125,11 @@ def _find_unmeasured_route(failure: EarlierFailure, evidence: FaultEvidence) -> 
     counters: list[UserRequests | WorkerProgress] = [*evidence.user_requests, *evidence.progress]
     missing += sorted(set(failure.counters) - {counter_name(counter) for counter in counters if not counter.gap})
     return missing[0] if missing else ""
+
+
+def _find_route_with_gap(failure: EarlierFailure, evidence: FaultEvidence) -> ProbeEvidence | None:
+    failed = {*failure.routes, *failure.probes}
+    return next((probe for probe in evidence.probes if probe.has_gap and probe.name in failed), None)
 
 
 def _find_laxer_probe(failure: EarlierFailure, evidence: FaultEvidence) -> str:

@@ -474,13 +474,14 @@ DOUBT_RULES: Sequence[Callable[[FaultEvidence], Reason]] = (
 # - not felt: requests were measured, but no workload felt the fault. Only metrics show this, because a pass in which no
 #   workload passed is shown as `not tested`.
 # - lost requests: requests failed as a pod stopped or within an allowance, or unusually many real requests failed.
+#   Lost connections are not enough if nothing was measured.
 # - unmeasured: neither requests nor progress were measured for the workloads that the pass is about. If one of them
 #   may have had an outage that the proxy did not count, only test requests are a measurement.
-# - partly measured: only their callers were measured, and not all of those; or their usual counters have a gap.
+# - partly measured: only their callers were measured, and not all of those; or their counters or routes have a gap.
 
 
 def _fault_qualifier(evidence: FaultEvidence, felt_by: Sequence[WorkloadEvidence]) -> Qualifier:
-    if _excused(evidence):
+    if _excused(evidence) and _has_requests(evidence, {NO_WORKLOAD, *(each.name for each in evidence.workloads)}):
         return "lost requests"
     if not felt_by:
         return "not felt" if any(probe.requests for probe in evidence.probes) else "unmeasured"
@@ -493,15 +494,23 @@ def _qualifier(evidence: FaultEvidence, workloads: Sequence[WorkloadEvidence]) -
 
     names = {workload.name for workload in workloads}
     excused = _excused(evidence)
-    if excused and names & (excused | _subjects(evidence)):
+    is_excused = bool(excused and names & (excused | _subjects(evidence)))
+    if is_excused and _has_requests(evidence, _witnesses(evidence, names) | excused):
         return "lost requests"
 
     names = _witnesses(evidence, names)
     if evidence.criteria.cut_port and not cut_route(evidence):  # a sibling's requests show nothing about that pod
         return "unmeasured"
     if names & doubtful_workloads(evidence):
-        return "" if _routes(evidence, names) else "unmeasured"
+        return "unmeasured" if all(route.only_redirects for route in _routes(evidence, names)) else ""
     return "" if names & measured_workloads(evidence) else "unmeasured"
+
+
+def _has_requests(evidence: FaultEvidence, workloads: set[str]) -> bool:
+    """Return True if any of these workloads was measured, or lost more than bare connections."""
+    lossy = {service.workload for service in lossy_services(evidence)}
+    lossy.update(route.workload for route in _routes(evidence, workloads) if route.used_allowance or route.failures)
+    return not workloads.isdisjoint(lossy | measured_workloads(evidence))
 
 
 def counter_gaps(evidence: FaultEvidence, workloads: Iterable[str]) -> tuple[str, ...]:
