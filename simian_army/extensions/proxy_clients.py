@@ -24,7 +24,7 @@ from simian_army.engine.extension import Collected
 from simian_army.extensions.attached import Attached
 from simian_army.extensions.client_pods import MAX_LOOKUPS, find_pods, is_ours
 from simian_army.measuring.run_measurements import Measured
-from simian_army.results.verdict.rules import slowed_or_failed
+from simian_army.results.verdict.routes import slowed_or_failed
 
 SAMPLE_EVERY = 4.0
 """Seconds between reads of the source addresses. The proxy pods remember them, so this only limits the API load."""

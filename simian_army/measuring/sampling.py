@@ -39,7 +39,7 @@ from simian_army.results.base.measurements import (
 )
 from simian_army.results.base.run_record import broken_steady_state
 from simian_army.results.base.sent_requests import NO_REQUESTS, RequestTotals, SentRequest, by_second, percentiles
-from simian_army.results.verdict.rules import is_still_slow
+from simian_army.results.verdict.routes import is_still_slow
 
 EVERY = 2.0
 """The interval between a probe's samples, in seconds.

@@ -12,7 +12,8 @@ from simian_army.measuring.exposure import compare_requests
 from simian_army.measuring.timeline import FaultTimeline
 from simian_army.results.base.result import qualified
 from simian_army.results.base.sent_requests import SentRequest
-from simian_army.results.verdict.rules import DOUBT_RULES, FAILURE_RULES, decide, slowed_or_failed
+from simian_army.results.verdict.routes import slowed_or_failed
+from simian_army.results.verdict.rules import DOUBT_RULES, FAILURE_RULES, decide
 from tests.results.evidence import CART, EXAMPLES, WEB, evidence, pending, route, workload
 from tools.docs import results as manual
 

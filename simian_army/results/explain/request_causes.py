@@ -22,7 +22,7 @@ from simian_army.results.base.explanation import UNKNOWN
 from simian_army.results.base.phrases import duration_text
 from simian_army.results.explain.delay_causes import delay_cause
 from simian_army.results.verdict.real_work import failing_services
-from simian_army.results.verdict.rules import NO_WORKLOAD, SHUTDOWN_MARGIN
+from simian_army.results.verdict.routes import NO_WORKLOAD, SHUTDOWN_MARGIN
 
 NEARLY_ALL = 0.8
 """The share of the failed requests that a cause must explain. An outage often includes a few errors of another kind."""

@@ -10,7 +10,7 @@ from simian_army.results.base.phrases import duration_text, name_list, short_nam
 from simian_army.results.base.sent_requests import RequestTotals
 from simian_army.results.verdict.real_work import lossy_services
 from simian_army.results.verdict.real_work_notes import describe_errors, describe_real_work, describe_request_gaps
-from simian_army.results.verdict.rules import SLOWER_BY_MS, slowed_or_failed
+from simian_army.results.verdict.routes import SLOWER_BY_MS, slowed_or_failed
 
 NOT_MEASURED = "Not measured: no test requests were sent."
 

@@ -15,7 +15,7 @@ probe with ``requests`` is called a route. The manual's table of results lists t
 from __future__ import annotations
 
 import math
-from collections.abc import Callable, Container, Iterable, Iterator, Mapping, Sequence
+from collections.abc import Callable, Iterable, Iterator, Mapping, Sequence
 
 from simian_army.core.evidence.fault_evidence import (
     GAME_DAY_PROBE,
@@ -23,7 +23,6 @@ from simian_army.core.evidence.fault_evidence import (
     ProbeEvidence,
     Qualifier,
     ResultKind,
-    Role,
     UnschedulablePod,
     WorkloadEvidence,
     WorkloadResult,
@@ -40,7 +39,6 @@ from simian_army.results.verdict.outbound import (
     needs_optional_dependency,
     shares_siblings_outage,
 )
-from simian_army.results.verdict.real_requests import UNUSUAL, chance_of_at_least
 from simian_army.results.verdict.real_work import (
     doubtful_workloads,
     failing_services,
@@ -53,21 +51,20 @@ from simian_army.results.verdict.real_work import (
 )
 from simian_army.results.verdict.real_work_notes import describe_counts, describe_doubt
 from simian_army.results.verdict.retests import judge_retest
-
-SLOWER_BY_MS = 50
-"""A median that doubles must also rise by this much. On a busy node, 2 ms become 4 ms without any fault."""
+from simian_army.results.verdict.routes import (
+    NO_WORKLOAD,
+    caller_routes,
+    client_routes,
+    failed_during,
+    is_disturbed,
+    probe_routes,
+    routes_of,
+    subjects,
+    with_role,
+)
 
 UNSCHEDULABLE_SHARE = 0.9
 """The share of ``recovery_limit`` from which waiting for a node fails. By default, a fault lasts only that limit."""
-
-SHUTDOWN_MARGIN = 3.0
-"""Seconds before and after a pod's termination that count as part of it: requests take up to 2 s, and routing lags."""
-
-SHORTEST_MEASUREMENT = 30.0
-"""The seconds for which a route is measured after any fault."""
-
-NO_WORKLOAD = ""
-"""The ``workload`` of a probe from the configuration."""
 
 AT_DEADLINE = math.inf
 """The value of ``Failure.began`` for a missed deadline. Even a release whose pods never start can cause that."""
@@ -125,7 +122,7 @@ def decide(evidence: FaultEvidence) -> FaultVerdict:
 
     blocked = _blamed(harm)  # even if another run may have been the cause
     if evidence.ending == "maybe not injected":
-        blocked |= _named(evidence, "target")
+        blocked |= with_role(evidence, "target")
 
     felt = _who_felt(evidence)
     workloads = dict[str, WorkloadResult]()
@@ -170,7 +167,7 @@ def later_harm(evidence: FaultEvidence) -> Iterator[Failure]:
     """A game day's probes, or the immune system, found the steady state violated."""
     if evidence.later_harm and not _broke_during_restarts(evidence):
         reason = Reason(Code.STEADY_STATE_BROKEN, evidence.later_harm)
-        yield Failure(reason, _subjects(evidence), GAME_DAY_PROBE, evidence.later_harm_began)
+        yield Failure(reason, subjects(evidence), GAME_DAY_PROBE, evidence.later_harm_began)
 
 
 def crash(evidence: FaultEvidence) -> Iterator[Failure]:
@@ -194,13 +191,13 @@ def outage(evidence: FaultEvidence) -> Iterator[Failure]:
         if probe.workload:
             yield replace(_failure_of(probe.workload, reason, probe.harm_began), is_of_requests=is_of_requests)
         elif not _broke_during_restarts(evidence):
-            yield Failure(reason, _subjects(evidence), probe.name, probe.harm_began, is_of_requests)
+            yield Failure(reason, subjects(evidence), probe.name, probe.harm_began, is_of_requests)
 
 
 def _have_callers_passed(evidence: FaultEvidence) -> bool:
     """Return True if a caller was measured, and no caller's measurement shows harm or is incomplete."""
-    callers = _named(evidence, "caller")
-    harmed = {route.workload for route in _caller_routes(evidence) if route.state != "held"}
+    callers = with_role(evidence, "caller")
+    harmed = {route.workload for route in caller_routes(evidence) if route.state != "held"}
     harmed.update(service.workload for service in failing_services(evidence))
     harmed.update(worker.workload for worker in stalled_workers(evidence))
     return bool(callers & measured_workloads(evidence)) and callers.isdisjoint(harmed)
@@ -209,7 +206,7 @@ def _have_callers_passed(evidence: FaultEvidence) -> bool:
 def not_reverted(evidence: FaultEvidence) -> Iterator[Failure]:
     """The fault could not be reverted."""
     if evidence.ending == "not reverted":
-        yield Failure(evidence.ending_detail, _named(evidence, "target"))
+        yield Failure(evidence.ending_detail, with_role(evidence, "target"))
 
 
 def late_recovery(evidence: FaultEvidence) -> Iterator[Failure]:
@@ -236,7 +233,7 @@ def ended_for_harm(evidence: FaultEvidence) -> Iterator[Failure]:
     """The fault was ended because of other harm, such as an AWS alarm."""
     is_explained = any(crash(evidence)) or any(outage(evidence)) or _broke_during_restarts(evidence)
     if evidence.ending == "for harm" and not is_explained:
-        yield Failure(evidence.ending_detail, _subjects(evidence), GAME_DAY_PROBE, evidence.later_harm_began)
+        yield Failure(evidence.ending_detail, subjects(evidence), GAME_DAY_PROBE, evidence.later_harm_began)
 
 
 def restart_harm(evidence: FaultEvidence) -> Iterator[Failure]:
@@ -441,7 +438,7 @@ def not_felt(evidence: FaultEvidence) -> Reason:
     must_be_felt = criteria.if_unfelt == "inconclusive"
     if criteria.if_unfelt == "inconclusive if measured":
         could_slow = {workload.name for workload in evidence.workloads if "route" in criteria.signs_for(workload.role)}
-        is_measured = bool(_routes(evidence, could_slow) or _probe_routes(evidence))
+        is_measured = bool(routes_of(evidence, could_slow) or probe_routes(evidence))
         must_be_felt = is_measured or evidence.restarts_callers
     if not must_be_felt or _who_felt(evidence):
         return NO_REASON
@@ -494,7 +491,7 @@ def _qualifier(evidence: FaultEvidence, workloads: Sequence[WorkloadEvidence]) -
 
     names = {workload.name for workload in workloads}
     excused = _excused(evidence)
-    is_excused = bool(excused and names & (excused | _subjects(evidence)))
+    is_excused = bool(excused and names & (excused | subjects(evidence)))
     if is_excused and _has_requests(evidence, _witnesses(evidence, names) | excused):
         return "lost requests"
 
@@ -502,14 +499,14 @@ def _qualifier(evidence: FaultEvidence, workloads: Sequence[WorkloadEvidence]) -
     if evidence.criteria.cut_port and not cut_route(evidence):  # a sibling's requests show nothing about that pod
         return "unmeasured"
     if names & doubtful_workloads(evidence):
-        return "unmeasured" if all(route.only_redirects for route in _routes(evidence, names)) else ""
+        return "unmeasured" if all(route.only_redirects for route in routes_of(evidence, names)) else ""
     return "" if names & measured_workloads(evidence) else "unmeasured"
 
 
 def _has_requests(evidence: FaultEvidence, workloads: set[str]) -> bool:
     """Return True if any of these workloads was measured, or lost more than bare connections."""
     lossy = {service.workload for service in lossy_services(evidence)}
-    lossy.update(route.workload for route in _routes(evidence, workloads) if route.used_allowance or route.failures)
+    lossy.update(route.workload for route in routes_of(evidence, workloads) if route.used_allowance or route.failures)
     return not workloads.isdisjoint(lossy | measured_workloads(evidence))
 
 
@@ -520,7 +517,7 @@ def counter_gaps(evidence: FaultEvidence, workloads: Iterable[str]) -> tuple[str
 
 def _witnesses(evidence: FaultEvidence, names: set[str]) -> set[str]:
     """Return the workloads whose measurements count for the pass of these."""
-    return names | {NO_WORKLOAD, *_named(evidence, "caller")} if names & _subjects(evidence) else names
+    return names | {NO_WORKLOAD, *with_role(evidence, "caller")} if names & subjects(evidence) else names
 
 
 def _excused(evidence: FaultEvidence) -> set[str]:
@@ -541,22 +538,8 @@ def _unmeasured_callers(evidence: FaultEvidence, workloads: Sequence[WorkloadEvi
 
 def _lost_at_shutdown(evidence: FaultEvidence, workload: WorkloadEvidence) -> bool:
     """Return True if unusually many requests to the workload or its clients failed while one of its pods terminated."""
-    routes = (*_routes(evidence, {workload.name}), *_client_routes(evidence))
-    return any(_failed_during(route, workload.shutdowns) for route in routes)
-
-
-def _failed_during(route: ProbeEvidence, shutdowns: Sequence[tuple[float, float]]) -> bool:
-    """Return True if more seconds of these periods had a failure than the route's other seconds predict."""
-    lead = max(SHUTDOWN_MARGIN, route.timeout or 0)  # the request may have still been waiting
-    seconds = set[int]()
-    for began, ended in shutdowns:
-        seconds.update(range(math.ceil(began - lead), math.floor(ended + SHUTDOWN_MARGIN) + 1))
-    during = len(seconds.intersection(route.failed_at))
-    if not during:
-        return False
-    other_seconds = max(SHORTEST_MEASUREMENT, max(route.failed_at) - min(route.failed_at) - len(seconds))
-    expected = (len(route.failed_at) - during) * len(seconds) / other_seconds
-    return chance_of_at_least(during, expected) < UNUSUAL
+    routes = (*routes_of(evidence, {workload.name}), *client_routes(evidence))
+    return any(failed_during(route, workload.shutdowns) for route in routes)
 
 
 # 4. Each workload's result
@@ -603,10 +586,10 @@ def _failed_only_to_recover(failures: Sequence[Failure], doubts: Sequence[Reason
 def _inherited_result(evidence: FaultEvidence, workload: WorkloadEvidence, failures: Sequence[Failure]) -> ResultKind:
     """Return the result of an unharmed workload in the blast radius of a failed fault that declares no criteria."""
     failed = _blamed(failures)
-    if failed <= _named(evidence, "caller"):
+    if failed <= with_role(evidence, "caller"):
         return "inconclusive"
     is_outage = failures[0].reason.code is Code.STEADY_STATE_BROKEN
-    is_failure_of_others = failed & _named(evidence, "affected") and not is_outage
+    is_failure_of_others = failed & with_role(evidence, "affected") and not is_outage
     return "passed" if workload.role == "affected" and is_failure_of_others else "failed"
 
 
@@ -664,7 +647,7 @@ def _who_showed_signs(evidence: FaultEvidence) -> dict[str, Sign]:
 
 def _shows(evidence: FaultEvidence, workload: WorkloadEvidence, sign: Sign) -> bool:  # noqa: PLR0911 - a table
     """Return True if a workload shows a sign. The signs without a case are events of its pods, such as an eviction."""
-    own_routes = _routes(evidence, {workload.name})
+    own_routes = routes_of(evidence, {workload.name})
     match sign:
         case "effect":  # the fault acts on the workload itself, as when it stops a pod
             return workload.recovery != "not checked" and evidence.ending != "not as planned"
@@ -674,49 +657,18 @@ def _shows(evidence: FaultEvidence, workload: WorkloadEvidence, sign: Sign) -> b
             was_dropped = evidence.packets is not None and workload.name in evidence.packets.callers
             return was_dropped and workload.name in measured_workloads(evidence)
         case "route":
-            return any(_is_disturbed(evidence, route) for route in own_routes)
+            return any(is_disturbed(evidence, route) for route in own_routes)
         case "delayed connections":
             return any(_is_delayed_retest(evidence, route) for route in own_routes)
         case "caller's route":
-            return any(_is_exposed(evidence, route) for route in _caller_routes(evidence))
+            return any(_is_exposed(evidence, route) for route in caller_routes(evidence))
         case "probe":
-            return any(_is_exposed(evidence, route) for route in _probe_routes(evidence))
+            return any(_is_exposed(evidence, route) for route in probe_routes(evidence))
     return sign in workload.pod_signs
 
 
-def slowed_or_failed(route: ProbeEvidence) -> bool:
-    """Return True if a route had an outage or showed the fault's delay, or its median rose until the revert."""
-    had_tolerated_outage = route.tolerance is not None and route.failing_seconds > 0
-    if route.state == "broken" or route.had_allowed_outage or had_tolerated_outage or route.shows_delay:
-        return True
-    return _has_slowed_down(route) and not is_still_slow(route)
-
-
-def is_still_slow(route: ProbeEvidence) -> bool:
-    """Return True if a route slowed down during a fault, and more than half of that rise outlasted the revert."""
-    if route.before_ms is None or route.during_ms is None or route.after_ms is None:
-        return False
-    return _has_slowed_down(route) and route.after_ms > (route.before_ms + route.during_ms) / 2
-
-
-def _has_slowed_down(route: ProbeEvidence) -> bool:
-    """Return True if a route's median doubled, and rose by 50 ms."""
-    if route.before_ms is None or route.during_ms is None:
-        return False
-    # If a route has both fast and slow responses, as with a cache, its median can jump between them by chance.
-    is_unusual = route.during_ms > (route.before_p90_ms or 0)
-    return is_unusual and route.during_ms >= max(2 * route.before_ms, route.before_ms + SLOWER_BY_MS)
-
-
-def _is_disturbed(evidence: FaultEvidence, route: ProbeEvidence) -> bool:
-    """Return True if a route slowed down or failed. A fault that touched no packet slowed nothing down."""
-    if evidence.packets is not None and not evidence.packets.packets:
-        return route.state == "broken"  # the outage may have ended the fault before its counters were read again
-    return slowed_or_failed(route)
-
-
 def _is_exposed(evidence: FaultEvidence, route: ProbeEvidence) -> bool:
-    return _is_disturbed(evidence, route) or _is_delayed_retest(evidence, route)
+    return is_disturbed(evidence, route) or _is_delayed_retest(evidence, route)
 
 
 def _is_delayed_retest(evidence: FaultEvidence, route: ProbeEvidence) -> bool:
@@ -727,39 +679,6 @@ def _is_delayed_retest(evidence: FaultEvidence, route: ProbeEvidence) -> bool:
 
 
 # Helpers
-
-
-def _subjects(evidence: FaultEvidence) -> frozenset[str]:
-    """Return the workloads that get the credit or blame for evidence that names none, such as a configured probe.
-
-    The target always does. So do all affected workloads if a probe is a sign for them, as for a slowed Service's
-    backends. Otherwise, an affected workload does only if it is the only one whose pods showed a sign.
-    """
-    target = _named(evidence, "target")
-    if "probe" in evidence.criteria.affected:
-        return target | _named(evidence, "affected")
-    disturbed = {workload.name for workload in evidence.workloads if workload.role == "affected" and workload.pod_signs}
-    return target | disturbed if len(disturbed) == 1 else target
-
-
-def _routes(evidence: FaultEvidence, workloads: Container[str]) -> list[ProbeEvidence]:
-    return [probe for probe in evidence.probes if probe.requests and probe.workload in workloads]
-
-
-def _caller_routes(evidence: FaultEvidence) -> list[ProbeEvidence]:
-    return _routes(evidence, _named(evidence, "caller"))
-
-
-def _probe_routes(evidence: FaultEvidence) -> list[ProbeEvidence]:
-    return _routes(evidence, {NO_WORKLOAD})
-
-
-def _client_routes(evidence: FaultEvidence) -> list[ProbeEvidence]:
-    return _caller_routes(evidence) + _probe_routes(evidence)
-
-
-def _named(evidence: FaultEvidence, role: Role) -> frozenset[str]:
-    return frozenset(workload.name for workload in evidence.workloads if workload.role == role)
 
 
 def _shared(evidence: FaultEvidence) -> set[str]:
