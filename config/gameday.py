@@ -11,6 +11,7 @@ from typing import Annotated, Any, Literal
 from msgspec import field
 
 from simian_army.agent.game_day_steps import GameDayPlan, Step
+from simian_army.agent.manual_fault import MonkeyHold, find_hold_problems
 from simian_army.config.gameday_probes import FOR_ADMINISTRATORS, KEY, GameDayProbe, with_named_probes
 from simian_army.config.key_types import Duration
 from simian_army.config.load import insert_secrets
@@ -126,7 +127,6 @@ class KnownNames(Value):
 
     - ``monkeys``: the duration of each monkey's faults, by monkey name.
     - ``faults``: a function that validates each fault's parameters, by fault name.
-    - ``check_hold``: yields errors if a step's ``hold`` (fault duration) is too long for its monkey or fault.
     - ``lasts``: returns how long a step's fault will last.
     - ``faults_of``: returns the names of a monkey's faults.
     - ``probes``: the probes of ``game_day_objects.probes``, to which a bare name refers.
@@ -134,7 +134,6 @@ class KnownNames(Value):
 
     monkeys: Mapping[str, timedelta]
     faults: Mapping[str, Callable[[Mapping[str, Any]], Iterable[tuple[str, str, str]]]]
-    check_hold: Callable[[str, str, timedelta], Iterable[tuple[str, str, str]]] = lambda _monkey, _fault, _hold: ()
     lasts: Callable[[str, str, timedelta | None], timedelta | None] = lambda _monkey, _fault, _hold: None
     faults_of: Callable[[str], Iterable[str]] = lambda _monkey: ()
     probes: Mapping[str, SteadyStateSection] = field(default_factory=dict)
@@ -243,13 +242,6 @@ def _check_step(where: str, step: StepSection, known: KnownNames) -> Iterator[tu
             f"monkey {step.monkey} is not defined in the configuration",
             suggest_or_list(step.monkey, known.monkeys),
         )
-    elif step.monkey and step.hold and step.hold > known.monkeys[step.monkey]:
-        monkey_hold = known.monkeys[step.monkey]
-        yield (
-            f"{where}.hold",
-            f"must not exceed {span(monkey_hold)}, the fault duration (`hold`) of monkey {step.monkey}",
-            "reduce the step's `hold`, or use `fault` instead of `monkey`",
-        )
     if is_restricted_session():
         hint = "remove it, or use a configured monkey that sets it"
         yield from ((f"{where}.{key}", FOR_ADMINISTRATORS, hint) for key in _administrators_keys(step))
@@ -278,8 +270,11 @@ def _administrators_keys(step: StepSection) -> Iterator[str]:
 
 def _check_settings(step: StepSection, known: KnownNames) -> Iterator[tuple[str, str, str]]:
     """Yield the step's settings that do not suit its faults."""
-    if step.hold:
-        yield from known.check_hold(step.monkey or "", step.fault or "", step.hold)
+    if step.hold and step.fault:
+        yield from find_hold_problems(step.hold, [step.fault])
+    elif step.hold and step.monkey and step.monkey in known.monkeys:
+        monkey = MonkeyHold(step.monkey, known.monkeys[step.monkey])
+        yield from find_hold_problems(step.hold, tuple(known.faults_of(step.monkey)), monkey)
     if step.restart_callers and step.fault and step.fault in known.faults:
         yield from restart_mistakes([step.fault])
     elif step.restart_callers and step.monkey and step.monkey in known.monkeys:
@@ -323,6 +318,6 @@ def _step(step: StepSection, game_day: GameDay, known: KnownNames) -> Step:
             game_day_probe=has_probe,
             is_silent=is_silent,
         ),
-        is_measured=bool(step.fault) and step.traffic is not False and not is_silent,
+        is_measured=step.traffic is not False and not is_silent,
         expect=REFUSED if step.expect == "denied" else step.expect,
     )

@@ -10,10 +10,10 @@ from datetime import timedelta
 from typing import Annotated, Literal
 
 from simian_army.agent.game_day_steps import Step
+from simian_army.agent.manual_fault import MonkeyHold, find_hold_problems
 from simian_army.config.gameday import ASK
 from simian_army.config.key_types import Duration
 from simian_army.config.model import BeforeValidator, Field, LocatedError, Section, field_validator, model_validator
-from simian_army.config.monkeys import hold_mistakes
 from simian_army.config.plugin_checks import fault_names
 from simian_army.config.reading import read_section
 from simian_army.config.schedule import Schedule
@@ -176,14 +176,8 @@ def _check_step(where: str, step: ObjectStep, namespace: str, settings: Settings
     if monkey is None:
         problem = f"monkey {quoted(step.monkey)} is not available in namespace {namespace}"
         yield f"{where}.monkey", problem, suggest_or_list(step.monkey, available)
-    elif step.hold and step.hold > monkey.hold:
-        yield (
-            f"{where}.hold",
-            f"must not exceed {span(monkey.hold)}, the fault duration (`hold`) of monkey {monkey.name}",
-            "reduce or remove the step's `hold`",
-        )
     elif step.hold:
-        for key, text, hint in hold_mistakes(fault_names(monkey), step.hold):
+        for key, text, hint in find_hold_problems(step.hold, fault_names(monkey), MonkeyHold(monkey.name, monkey.hold)):
             yield f"{where}.{key}", text, hint
 
 

@@ -7,6 +7,7 @@ from datetime import timedelta
 from typing import Any, Literal
 
 from simian_army.agent.announcements import LONGEST_AHEAD
+from simian_army.agent.manual_fault import find_hold_problems
 from simian_army.config.budget import MonkeyBudget
 from simian_army.config.judge import JudgeSection
 from simian_army.config.key_types import Duration, optional_section
@@ -27,7 +28,6 @@ from simian_army.config.monkeys import (
     Stages,
     announcement_mistakes,
     default_hold,
-    hold_mistakes,
     name_mistakes,
     restart_mistakes,
 )
@@ -167,7 +167,7 @@ class MonkeySection(Section):
         """Check that ``hold``, ``select.names`` and ``restart_callers`` suit the monkey's faults, if they are known."""
         if not self.plugin:
             return
-        yield from hold_mistakes(self.plugin.needs.faults, self.hold)
+        yield from find_hold_problems(self.hold, self.plugin.needs.faults)
         if self.on == "kubernetes":
             yield from name_mistakes(self.select.names, self.plugin.needs)
         if self.restart_callers:

@@ -76,13 +76,6 @@ def default_hold(faults: Iterable[str], usual: timedelta) -> timedelta:
     return min([usual, *(plugin.options.default_hold for plugin in plugins)])
 
 
-def hold_mistakes(faults: Iterable[str], hold: timedelta) -> Iterator[ParamProblem]:
-    """Yield an error and a suggestion if the fault duration ``hold`` is too long for any of the given faults."""
-    for name in faults:
-        if plugin := installed("fault").get(name):
-            yield from plugin.options.find_hold_problems(name, hold)
-
-
 def name_mistakes(names: Names, needs: Needs) -> Iterator[tuple[str, str, str]]:
     """Yield an error for each regular expression among a Kubernetes monkey's ``select.names``."""
     faults = (installed("fault").get(name) for name in needs.faults)

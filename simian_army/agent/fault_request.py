@@ -5,12 +5,11 @@ from __future__ import annotations
 from collections.abc import Collection
 from datetime import timedelta
 
-from msgspec import field
-
+from simian_army.agent.manual_fault import ManualFault, check_hold
 from simian_army.core.events.event import BY_INJECT
 from simian_army.core.events.payloads.fleet import RequestData
-from simian_army.core.fault_options import LONGEST_HOLD, FaultOptions
-from simian_army.core.model.entities import Json
+from simian_army.core.fault_options import FaultOptions
+from simian_army.core.model.measure_options import MeasureOptions
 from simian_army.core.model.params import admin_params, declared_params, find_admin_values
 from simian_army.core.model.proxy_faults import PROXY_POD_FAULTS
 from simian_army.core.model.restricted_operators import parameter_refusal
@@ -19,27 +18,16 @@ from simian_army.core.plugins.discovery import pick
 from simian_army.core.util.errors import UsageError
 from simian_army.core.util.printed_commands import simian
 from simian_army.core.util.remote_user import is_restricted_session
-from simian_army.core.util.text import span
-from simian_army.core.util.values import Value
 
 
-class FaultRequest(Value):
-    """One fault on one target.
+class FaultRequest(ManualFault):
+    """A manual fault or a retest, with the requester's reason and waiver.
 
-    - ``target``: the name as the user typed it. For a retest, the only workload to retest; empty for all.
-    - ``hold``: how long the fault lasts; None for the default.
-    - ``measure``: send test requests to the target and its opted-in callers.
-    - ``restart_callers``: restart the callers of a latency fault, and measure them.
-    - ``retest``: the ID of a failed run to repeat. The ledger then supplies the fault, its target and its settings.
+    - ``retest``: the ID of a failed run to repeat. The ledger then supplies the fault and its settings, and ``target``
+      is the only workload to retest, or empty for all.
     - ``monkey``: the name under which the fault runs, which for a retest is that of the original monkey.
     """
 
-    fault: str
-    target: str
-    params: Json = field(default_factory=dict)
-    hold: timedelta | None = None
-    measure: bool = True
-    restart_callers: bool = False
     reason: str = ""
     waiver: Waiver | None = None
     retest: str = ""
@@ -54,8 +42,8 @@ class FaultRequest(Value):
             data.only,
             data.params,
             hold,
-            measure=data.measure,
-            restart_callers=data.restart_callers,
+            is_measured=data.is_measured,
+            measures=MeasureOptions(restart_callers=data.restart_callers),
             reason=data.reason,
             waiver=data.waiver,
             retest=data.run,
@@ -68,8 +56,8 @@ class FaultRequest(Value):
             only=self.target,
             params=self.params,
             hold=None if self.hold is None else self.hold.total_seconds(),
-            measure=self.measure,
-            restart_callers=self.restart_callers,
+            is_measured=self.is_measured,
+            restart_callers=self.measures.restart_callers,
             reason=self.reason,
             waiver=self.waiver,
             run=self.retest,
@@ -90,9 +78,9 @@ class FaultRequest(Value):
             raise UsageError(f"{self.fault} needs platforms.{options.platform} in the configuration")
         if not self.target.strip():
             raise UsageError(f"{self.fault} needs a target; name a {' or '.join(options.target_kinds)}")
-        if self.restart_callers and self.fault not in PROXY_POD_FAULTS:
+        if self.measures.restart_callers and self.fault not in PROXY_POD_FAULTS:
             raise UsageError(f"--restart-callers applies only to {' and '.join(PROXY_POD_FAULTS)}")
-        if self.restart_callers and not self.measure:
+        if self.measures.restart_callers and not self.is_measured:
             raise UsageError("--restart-callers restarts only measured callers; omit --no-measure")
         self._check_params(options)
         self.check_hold(options, "--hold")
@@ -112,11 +100,6 @@ class FaultRequest(Value):
 
     def check_hold(self, options: FaultOptions, name: str) -> None:
         """Raise ``UsageError`` unless the fault accepts the hold. The message calls the hold by this ``name``."""
-        if self.hold is None:
-            return
-        if not options.has_hold:
-            raise UsageError(f"{self.fault} is a one-time action without a duration; omit {name}")
-        if not timedelta(0) < self.hold <= LONGEST_HOLD:
-            raise UsageError(f"{name} must be longer than 0 s, and at most {span(LONGEST_HOLD)}")
-        for problem in options.find_hold_problems(self.fault, self.hold):
-            raise UsageError(f"{name}: {problem.text}")
+        if self.hold is not None and not options.has_hold:
+            raise UsageError(f"invalid {name}: {self.fault} is a one-time action without a duration; omit it")
+        check_hold(self.hold, [self.fault], name)

@@ -6,41 +6,34 @@ from collections.abc import Mapping
 from datetime import timedelta
 from typing import Any
 
-from msgspec import field, structs
+from msgspec import structs
 
-from simian_army.core.model.entities import Json
+from simian_army.agent.manual_fault import ManualFault
 from simian_army.core.model.measure_options import MeasureOptions
 from simian_army.core.plugins.by_hand import BY_STEP
-from simian_army.core.util.values import Value, replace
+from simian_army.core.util.values import Value
 from simian_army.results.base.result import INJECTED
 
 
-class Step(Value):
+class Step(ManualFault):
     """One step: either a configured monkey runs once, or one fault is injected into one target.
 
+    A monkey's step has no ``fault`` or ``params``, and ignores ``is_measured``, because the monkey's settings apply.
+
     - ``use``: the kind of monkey whose opt-in label a ``fault`` step needs. Empty for the fault's own, or ``chaos``.
-    - ``hold``: how long the faults stay active. None uses the monkey's own setting.
     - ``pause``: the delay before the next step. If ``ask`` is true, wait for user confirmation instead.
     - ``overlap``: start the next step while this step's faults are still active.
     - ``lasts``: the expected duration, for display. Zero for momentary faults, and None if it equals ``hold``.
-    - ``measures``: what to measure in addition to what the monkey is configured to.
-    - ``is_measured``: a ``fault`` step measures its target and the target's callers.
     """
 
-    name: str
+    name: str = ""
     monkey: str = ""
-    fault: str = ""
-    target: str = ""
     use: str = ""
-    params: Json = field(default_factory=dict)
-    hold: timedelta | None = None
     pause: timedelta = timedelta(0)
     overlap: bool = False
     expect: str = INJECTED
     ask: bool = False
     lasts: timedelta | None = None
-    measures: MeasureOptions = MeasureOptions()
-    is_measured: bool = False
 
     @property
     def what(self) -> str:
@@ -73,11 +66,17 @@ def step_of(data: Mapping[str, Any]) -> Step:
         KeyError, TypeError, ValueError: the data is malformed.
     """
     hold = None if data["hold"] is None else timedelta(seconds=float(data["hold"]))
-    monkey, fault, use = (str(data[key]) for key in ("monkey", "fault", "use"))
-    measures = MeasureOptions(**{name: bool(data.get(name)) for name in MeasureOptions.__struct_fields__})
-    target = str(data.get("target", ""))
-    step = Step("", monkey, fault, target, use=use, params=dict(data["params"]), hold=hold, measures=measures)
-    return replace(step, is_measured=bool(data.get("is_measured")), expect=str(data.get("expect", INJECTED)))
+    return Step(
+        fault=str(data["fault"]),
+        target=str(data.get("target", "")),
+        params=dict(data["params"]),
+        hold=hold,
+        is_measured=bool(data.get("is_measured")),
+        measures=MeasureOptions(**{name: bool(data.get(name)) for name in MeasureOptions.__struct_fields__}),
+        monkey=str(data["monkey"]),
+        use=str(data["use"]),
+        expect=str(data.get("expect", INJECTED)),
+    )
 
 
 class GameDayPlan(Value):

@@ -6,12 +6,13 @@ from collections.abc import Iterable, Mapping, Sequence
 from datetime import timedelta
 from random import Random
 
+from simian_army.agent.manual_fault import MonkeyHold, check_hold
 from simian_army.core.fault_options import FaultKinds, FaultOptions
 from simian_army.core.model.entities import Fault, Finding, Needs, Pace, Target
 from simian_army.core.plugins.optional_methods import group_pace_of
 from simian_army.core.plugins.protocols import ConfiguredMonkey, FaultKind, Monkey
 from simian_army.core.util.errors import UsageError
-from simian_army.core.util.text import span, suggest
+from simian_army.core.util.text import suggest
 from simian_army.core.util.values import Value, replace
 
 
@@ -47,16 +48,7 @@ def with_shorter_hold(monkey: ConfiguredMonkey, hold: timedelta | None, kinds: F
     faults = [fault for fault in monkey.plugin.needs.faults if kinds.options[fault].has_hold]
     if not faults:
         raise UsageError(f"monkey {monkey.name} injects no fault that has a duration, so there is no hold to shorten")
-    if hold <= timedelta(0):
-        raise UsageError("the hold must be longer than 0 s")
-    if hold > monkey.hold:
-        raise UsageError(
-            f"a hold of {span(hold)} exceeds the {span(monkey.hold)} that monkey {monkey.name} allows; "
-            "choose a shorter one, or increase the monkey's `hold` in the configuration"
-        )
-    for fault in faults:
-        for problem in kinds.options[fault].find_hold_problems(fault, hold):
-            raise UsageError(problem.text)
+    check_hold(hold, faults, "hold", MonkeyHold(monkey.name, monkey.hold))
     return replace(monkey, hold=hold)
 
 

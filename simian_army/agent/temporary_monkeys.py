@@ -6,6 +6,7 @@ import re
 from typing import TYPE_CHECKING
 
 from simian_army.agent.game_day_steps import Step, step_of
+from simian_army.agent.manual_fault import ManualFault, MonkeyHold, check_hold
 from simian_army.agent.resilience import BY_COMMAND, monkey_for_test
 from simian_army.core.events.event import BY_INJECT
 from simian_army.core.fault_options import FaultOptions
@@ -35,17 +36,12 @@ def monkey_for_step(monkeys: Monkeys, step: Step) -> ConfiguredMonkey:
         raise UsageError(f"a game day cannot run resilience tests ({step.fault or step.monkey}); use `simian test`")
     only_checks = step.expect == REFUSED  # if no guard denies the fault, the step fails without it
     if step.fault:
-        return replace(_monkey_for_fault(monkeys, step), only_checks=only_checks)
+        return replace(_monkey_for_fault(monkeys, step, step.entry, step.use), only_checks=only_checks)
     if monkey is None:
         raise UsageError(f"the configuration has no monkey named {step.monkey!r}")
     monkey = replace(monkey, measures=monkey.measures | step.measures, only_checks=only_checks)
-    if step.hold is None:
-        return monkey
-    if step.hold > monkey.hold:
-        raise UsageError(
-            f"the step's `hold` (fault duration) is too long: monkey {monkey.name} allows at most {monkey.hold}"
-        )
-    return replace(monkey, hold=step.hold)
+    check_hold(step.hold, monkey.plugin.needs.faults, "`hold`", MonkeyHold(monkey.name, monkey.hold))
+    return replace(monkey, hold=step.hold or monkey.hold)
 
 
 def monkey_for_request(monkeys: Monkeys, request: Json) -> ConfiguredMonkey:
@@ -64,24 +60,15 @@ def monkey_for_request(monkeys: Monkeys, request: Json) -> ConfiguredMonkey:
 
 
 def monkey_for_injection(monkeys: Monkeys, request: FaultRequest) -> ConfiguredMonkey:
-    """Return the monkey that injects a person's fault, which is that of a game day's step under another name.
+    """Return the monkey that injects a person's fault for `simian inject` or the console.
 
     Raises:
         UsageError, PluginError: the request is invalid, or its fault is not available.
     """
     request.check(monkeys.platforms)
     options = monkeys.kinds.options.get(request.fault) or FaultOptions()
-    step = Step(
-        "",
-        fault=request.fault,
-        target=request.target,
-        use=options.use,
-        params=request.params,
-        hold=request.hold,
-        measures=MeasureOptions(restart_callers=request.restart_callers),
-        is_measured=request.measure,
-    )
-    return replace(_monkey_for_fault(monkeys, step), name=BY_INJECT, waiver=request.waiver, skips_screening=True)
+    monkey = _monkey_for_fault(monkeys, request, BY_INJECT, options.use)
+    return replace(monkey, waiver=request.waiver, skips_screening=True)
 
 
 def monkey_of_held_fault(monkeys: Monkeys, name: str, kind: str) -> ConfiguredMonkey | None:
@@ -94,47 +81,47 @@ def monkey_of_held_fault(monkeys: Monkeys, name: str, kind: str) -> ConfiguredMo
     """
     if name == BY_COMMAND:
         return monkey_for_test(monkeys.kinds)
-    if name == BY_INJECT and kind in monkeys.kinds:
-        step = Step("", fault=kind, use=monkeys.kinds.options[kind].use)
-        return replace(_monkey_for_fault(monkeys, step), name=BY_INJECT)
-    prefix, _, use = name.partition("-")
-    if prefix != BY_STEP or kind not in monkeys.kinds:
+    if kind not in monkeys.kinds:
         return None
-    return _monkey_for_fault(monkeys, Step("", fault=kind, use=use))
+    fault = ManualFault(kind, is_measured=False)
+    if name == BY_INJECT:
+        return _monkey_for_fault(monkeys, fault, name, monkeys.kinds.options[kind].use)
+    prefix, _, use = name.partition("-")
+    return _monkey_for_fault(monkeys, fault, name, use) if prefix == BY_STEP else None
 
 
-def _monkey_for_fault(monkeys: Monkeys, step: Step) -> ConfiguredMonkey:
-    kind = monkeys.kinds.get(step.fault)
+def _monkey_for_fault(monkeys: Monkeys, manual: ManualFault, name: str, use: str) -> ConfiguredMonkey:
+    kind = monkeys.kinds.get(manual.fault)
     make = pick("monkey", "chaos").make
     if kind is None or make is None:
         raise UsageError(
-            f"the fault {step.fault!r} is not available: its plug-in is not installed, or its platform is not "
+            f"the fault {manual.fault!r} is not available: its plug-in is not installed, or its platform is not "
             "configured"
         )
-    named = re.split("[ /]", step.target)[0]  # as in `cache sessions` or `cache/sessions`
-    options = monkeys.kinds.options[step.fault]
+    named = re.split("[ /]", manual.target)[0]  # as in `cache sessions` or `cache/sessions`
+    options = monkeys.kinds.options[manual.fault]
     is_known = named in options.target_kinds
     return ConfiguredMonkey(
-        name=step.entry,
-        use=step.use or "chaos",
-        plugin=make(fault=kind.name, params=dict(step.params)),
+        name=name,
+        use=use or "chaos",
+        plugin=make(fault=kind.name, params=dict(manual.params)),
         platform=monkeys.platforms[kind.platform],
         selectors=tuple(map(Selector, [named] if is_known else options.usual_target_kinds)),
-        hold=step.hold or monkeys.by_hand.default_hold(options),
+        hold=manual.hold or monkeys.by_hand.default_hold(options),
         dry_run=False,
         approval=monkeys.by_hand.approval,
         needs_operator=monkeys.by_hand.needs_operator,
-        measures=_measures_of(step, options),
+        measures=_measures_of(manual, options),
         by_hand=True,
     )
 
 
-def _measures_of(step: Step, options: FaultOptions) -> MeasureOptions:
+def _measures_of(manual: ManualFault, options: FaultOptions) -> MeasureOptions:
     """Return what a fault by hand measures: its target and the target's callers, unless the request turns that off."""
-    if not step.is_measured:
-        return step.measures
-    usual = usual_measures(step.fault, step.params, options)
-    return replace(step.measures, traffic=usual.traffic, callers=usual.callers)
+    if not manual.is_measured:
+        return manual.measures
+    usual = usual_measures(manual.fault, manual.params, options)
+    return replace(manual.measures, traffic=usual.traffic, callers=usual.callers)
 
 
 def usual_measures(fault: str, params: Json, options: FaultOptions) -> MeasureOptions:

@@ -18,6 +18,7 @@ from simian_army.cli.runs.start import start_run
 from simian_army.config.load import LoadedConfig
 from simian_army.core.fault_options import LONGEST_HOLD
 from simian_army.core.model.entities import Json
+from simian_army.core.model.measure_options import MeasureOptions
 from simian_army.core.model.params import declared_params
 from simian_army.core.plugins.discovery import pick
 from simian_army.core.util.durations import parse_duration
@@ -131,8 +132,8 @@ def inject(
             target and in_namespace(target, namespace),
             _parse_params(fault, params or ()),
             None if hold is None else parse_option("--hold", hold, parse_duration),
-            measure=not no_measure,
-            restart_callers=restart_callers,
+            is_measured=not no_measure,
+            measures=MeasureOptions(restart_callers=restart_callers),
             reason=reason,
         )
         try:

@@ -101,10 +101,10 @@ def drawn(shown: ShownDay, number: int) -> list[tuple[str, int, int]]:
 
 def test_steps_that_are_done_run_and_are_planned_share_one_axis(ledger: Day) -> None:
     day = ledger.start(
-        Step("first", hold=MINUTE, pause=MINUTE / 2),
-        Step("second", hold=MINUTE, pause=MINUTE / 3),
-        Step("third", hold=MINUTE, overlap=True, pause=MINUTE / 6),
-        Step("fourth"),
+        Step(name="first", hold=MINUTE, pause=MINUTE / 2),
+        Step(name="second", hold=MINUTE, pause=MINUTE / 3),
+        Step(name="third", hold=MINUTE, overlap=True, pause=MINUTE / 6),
+        Step(name="fourth"),
     )
     ledger.log.start_step(day, 1)
     assert [drawn(ledger.after(0), number)[-1] for number in (1, 2)] == [("planned", 0, 60), ("planned", 90, 150)]
@@ -131,7 +131,7 @@ def test_steps_that_are_done_run_and_are_planned_share_one_axis(ledger: Day) -> 
 
 
 def test_a_wait_for_a_person_has_no_known_end_and_the_axis_no_times_behind_it(ledger: Day) -> None:
-    day = ledger.start(Step("first", hold=MINUTE, ask=True), Step("second", hold=MINUTE))
+    day = ledger.start(Step(name="first", hold=MINUTE, ask=True), Step(name="second", hold=MINUTE))
     ledger.passes(day, 1)
     ledger.log.record_wait(ledger.after(0).progress, FOR_PERSON, "step 1 has `pause: ask`", NOON + 61 * MINUTE)
     shown = ledger.after(40)
@@ -142,7 +142,7 @@ def test_a_wait_for_a_person_has_no_known_end_and_the_axis_no_times_behind_it(le
 
 
 def test_a_day_that_has_ended_has_no_now_and_no_plan(ledger: Day) -> None:
-    day = ledger.start(Step("first", hold=MINUTE), Step("second", hold=MINUTE))
+    day = ledger.start(Step(name="first", hold=MINUTE), Step(name="second", hold=MINUTE))
     ledger.passes(day, 1)
     ledger.log.end(day, "interrupted", "stopped before step 2")
     line = time_line_of(shown := ledger.after(3600))
@@ -151,7 +151,7 @@ def test_a_day_that_has_ended_has_no_now_and_no_plan(ledger: Day) -> None:
 
 
 def test_the_probes_of_the_day_of_a_step_and_of_its_monkey_are_plotted_with_their_limits(ledger: Day) -> None:
-    day = ledger.start(Step("first", monkey="pods", hold=MINUTE))
+    day = ledger.start(Step(name="first", monkey="pods", hold=MINUTE))
     ledger.hold(day, 1)
     ledger.after(20)
     for run, about, value in ((day.id, {"number": 0}, 40.0), (day.id, {"number": 1}, 1234.0), ("run-1", {}, None)):
@@ -174,15 +174,15 @@ def test_the_probes_of_the_day_of_a_step_and_of_its_monkey_are_plotted_with_thei
 
 
 def test_a_probe_that_is_no_longer_measured_shows_its_result(ledger: Day) -> None:
-    day = ledger.start(Step("first", hold=MINUTE))
+    day = ledger.start(Step(name="first", hold=MINUTE))
     ledger.recorder.steady_state(day.id, "broken", Sample(NOON.timestamp(), 900.0, False), number=1)
     assert "health page shop ✗ Broken For step 1. Slow. Expected: at most 500 ms." in ledger.page().text
 
 
 def test_the_day_that_runs_is_shown_and_the_others_are_listed_with_their_results(ledger: Day) -> None:
     assert "No game day has run yet" in ledger.page().text
-    ledger.start(Step("first"), name="Monday")
-    failed = ledger.start(Step("first"), name="Tuesday")
+    ledger.start(Step(name="first"), name="Monday")
+    failed = ledger.start(Step(name="first"), name="Tuesday")
     ledger.log.end(failed, "bad", "it did not recover")
     page = ledger.page()
     assert "<h1>Monday</h1>" in page.html
@@ -202,7 +202,7 @@ def test_a_day_of_the_first_version_has_no_plan_and_is_shown_too(ledger: Day) ->
 
 def test_what_tenants_wrote_stays_text(ledger: Day) -> None:
     text = "\"'><script>alert(1)</script>`<b>`"
-    day = ledger.start(Step(text, fault=text, target=text), Step(text), name=text)
+    day = ledger.start(Step(name=text, fault=text, target=text), Step(name=text), name=text)
     ledger.log.start_step(day, 1)
     ledger.log.end_step(day, 1, "done", text)
     ledger.log.record_wait(ledger.after(1).progress, FOR_PERSON, text, NOON + MINUTE)
@@ -217,7 +217,7 @@ def test_what_tenants_wrote_stays_text(ledger: Day) -> None:
 
 
 def test_a_fault_that_a_halt_has_ended_is_planned_anew_behind_the_wait(ledger: Day) -> None:
-    day = ledger.start(Step("first", hold=MINUTE, overlap=True, ask=True), Step("second"))
+    day = ledger.start(Step(name="first", hold=MINUTE, overlap=True, ask=True), Step(name="second"))
     ledger.hold(day, 1)
     ledger.log.record_wait(ledger.after(0).progress, FOR_PERSON, "it asks", NOON + 60 * MINUTE)
     assert headline_of(ledger.after(10)).text.endswith("Step 1 is still running. Held until 12:01:00 UTC.")

@@ -147,7 +147,7 @@ def record_weeks(recorder: Recorder) -> None:
 def record_game_day(recorder: Recorder) -> str:
     """Record a game day with a failed step and one that was not started, and return its id."""
     log = GameDayLog(recorder.ledger, EventFactory(recorder.clock, "ann"))
-    steps = (Step("A pod fails", monkey="pods"), Step("A node is lost", monkey="nodes"))
+    steps = (Step(name="A pod fails", monkey="pods"), Step(name="A node is lost", monkey="nodes"))
     day = log.start(GameDayPlan("The shop survives the loss of a node", "day.yaml", "digest", steps))
     log.start_step(day, 1, "step-1")
     record_failed_run(recorder, "step-1")

@@ -318,7 +318,7 @@ def test_a_game_day_shows_the_steady_state_of_the_step_that_broke_it(ledger: Sql
     recorder = Recorder(ledger)
     log = GameDayLog(ledger, EventFactory(recorder.clock, "ann"))
     day = log.start(
-        GameDayPlan("a day", "day.yaml", "digest", (Step("", monkey="pods"), Step("A node is lost", monkey="nodes")))
+        GameDayPlan("a day", "day.yaml", "digest", (Step(monkey="pods"), Step(name="A node is lost", monkey="nodes")))
     )
     log.start_step(day, 1, "run")
     recorder.fault("run", outcome="clean")
@@ -576,7 +576,9 @@ def test_a_game_day_is_on_one_line_of_time_with_pauses_and_planned_ends(ledger: 
     recorder = Recorder(ledger)
     log = GameDayLog(ledger, EventFactory(recorder.clock, "ann"))
     day = log.start(
-        GameDayPlan("a day", "day.yaml", "digest", (Step("One", monkey="a"), Step("Two", monkey="b"), Step("3")))
+        GameDayPlan(
+            "a day", "day.yaml", "digest", (Step(name="One", monkey="a"), Step(name="Two", monkey="b"), Step(name="3"))
+        )
     )
     for number, seconds in ((1, 60), (2, 15)):
         log.start_step(day, number, f"run-{number}")

@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from collections.abc import Callable, Iterable, Iterator, Mapping
+from collections.abc import Callable, Iterator, Mapping
 from contextlib import ExitStack, closing, contextmanager, suppress
 from datetime import timedelta
 from functools import partial
@@ -14,13 +14,11 @@ from simian_army.app.platforms import ConnectedPlatforms, connect
 from simian_army.app.probes import ProbeFactory
 from simian_army.config.changes import SecretReader
 from simian_army.config.gameday import KnownNames, misplaced_probes, steady_states_of
-from simian_army.config.monkeys import hold_mistakes
 from simian_army.config.plugin_checks import fault_names
 from simian_army.config.probes import NEEDS
 from simian_army.core.events.event import Run
 from simian_army.core.events.payloads.results import SteadyStateData
 from simian_army.core.evidence.fault_evidence import Release
-from simian_army.core.model.params import ParamProblem
 from simian_army.core.plugins.discovery import installed
 from simian_army.core.util.errors import SimianError
 from simian_army.engine.evidence.other_changes import SEARCH_SECONDS
@@ -54,9 +52,6 @@ def known_names(loaded: LoadedConfig) -> KnownNames:
     }
     monkeys = {monkey.name: monkey for monkey in loaded.settings.monkeys}
 
-    def check_hold(monkey: str, fault: str, hold: timedelta) -> Iterable[ParamProblem]:
-        return hold_mistakes(fault_names(monkeys[monkey]) if monkey in monkeys else [fault], hold)
-
     def lasts(monkey: str, fault: str, hold: timedelta | None) -> timedelta:
         plugins = map(installed("fault").get, fault_names(monkeys[monkey]) if monkey else [fault])
         is_held = any(plugin and plugin.make and plugin.options.reversible for plugin in plugins)
@@ -68,7 +63,7 @@ def known_names(loaded: LoadedConfig) -> KnownNames:
 
     holds = {name: monkey.hold for name, monkey in monkeys.items()}
     probes = loaded.settings.game_day_objects.probes
-    return KnownNames(holds, faults, check_hold, lasts, lambda name: fault_names(monkeys[name]), probes)
+    return KnownNames(holds, faults, lasts, lambda name: fault_names(monkeys[name]), probes)
 
 
 @contextmanager

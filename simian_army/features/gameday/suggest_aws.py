@@ -64,16 +64,16 @@ def possible_steps(called: Sequence[Target]) -> list[SuggestedStep]:
 def _steps(target: Target) -> Iterator[tuple[Step, str]]:
     named = str(target)
     if target.kind == "task":
-        step = Step("A task stops", fault="task-stop", target=_any_member(target))
+        step = Step(name="A task stops", fault="task-stop", target=_any_member(target))
         yield step, "ECS stops tasks during every deployment, and when AWS retires the underlying infrastructure."
     elif target.kind == "instance" and "/AutoScalingGroup/" in target.group:
-        step = Step("An instance is lost", fault="instance-terminate", target=_any_member(target))
+        step = Step(name="An instance is lost", fault="instance-terminate", target=_any_member(target))
         yield (
             step,
             "Any instance can fail. The others should carry the load until the Auto Scaling group replaces it.",
         )
     elif target.kind == "instance":
-        step = Step("An instance is stopped", fault="instance-stop", target=named, hold=HOLD)
+        step = Step(name="An instance is stopped", fault="instance-stop", target=named, hold=HOLD)
         yield (
             step,
             (
@@ -82,13 +82,13 @@ def _steps(target: Target) -> Iterator[tuple[Step, str]]:
             ),
         )
     elif target.kind in ("database", "cache"):
-        step = Step(f"The {target.kind} fails over", fault="db-failover", target=named)
+        step = Step(name=f"The {target.kind} fails over", fault="db-failover", target=named)
         yield step, "AWS maintenance can cause a failover. Clients should reconnect to the new primary automatically."
     elif target.kind == KIND:
-        step = Step("The experiment runs", fault="fis", target=named, hold=_length(target) + FIS_NEEDS)
+        step = Step(name="The experiment runs", fault="fis", target=named, hold=_length(target) + FIS_NEEDS)
         yield step, "This step runs the actions that are defined in your AWS FIS experiment template."
     else:
-        step = Step("Traffic shifts away from a zone", fault="zone-shift", target=named, hold=ZONE_HOLD)
+        step = Step(name="Traffic shifts away from a zone", fault="zone-shift", target=named, hold=ZONE_HOLD)
         yield step, "The other zones should take over the load, just as in a real zone outage."
 
 

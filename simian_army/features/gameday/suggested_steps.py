@@ -82,10 +82,10 @@ def possible_steps(about: WorkloadContext) -> list[SuggestedStep]:
     workload = f"{about.workload.kind} {name}"
     config, key = about.setting
     steps = [
-        (True, Step("A pod is evicted", fault="pod-evict", target=name), "Every node upgrade evicts pods."),
+        (True, Step(name="A pod is evicted", fault="pod-evict", target=name), "Every node upgrade evicts pods."),
         (
             True,
-            Step("All pods are replaced", fault="rollout-restart", target=workload),
+            Step(name="All pods are replaced", fault="rollout-restart", target=workload),
             "Every release replaces all pods. This should not affect clients.",
         ),
         (
@@ -104,7 +104,7 @@ def possible_steps(about: WorkloadContext) -> list[SuggestedStep]:
         ),
         (
             True,
-            Step("A pod is killed", fault="pod-delete", target=name, params={"grace": 1}),
+            Step(name="A pod is killed", fault="pod-delete", target=name, params={"grace": 1}),
             "Machines fail without warning, so a pod may have no time to finish its requests.",
         ),
         (
@@ -132,7 +132,7 @@ def possible_steps(about: WorkloadContext) -> list[SuggestedStep]:
 
 
 def _held(name: str, fault: str, target: str, **params: object) -> Step:
-    return Step(name, fault=fault, target=target, params=params, hold=HOLD)
+    return Step(name=name, fault=fault, target=target, params=params, hold=HOLD)
 
 
 def by_urgency(steps: Sequence[SuggestedStep], faults: Sequence[PastFault]) -> list[SuggestedStep]:

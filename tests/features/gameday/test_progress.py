@@ -29,7 +29,7 @@ from simian_army.results.runs.game_days import DONE, step_result
 from simian_army.testing.fakes import FakeClock
 
 NOON = datetime(2026, 3, 4, 12, tzinfo=UTC)
-PLAN = GameDayPlan("a day", "day.yaml", "digest", (Step("", monkey="pods"),))
+PLAN = GameDayPlan("a day", "day.yaml", "digest", (Step(monkey="pods"),))
 
 
 def event(phase: Phase, target: str = "web-1", minutes: float = 0, **data: Any) -> AuditEvent:
@@ -167,7 +167,7 @@ def test_a_pause_goes_on_after_an_interruption(log: GameDayLog) -> None:
     clock = FakeClock()
     started = list[datetime]()
     log = GameDayLog(log.ledger, EventFactory(clock, "ann"))
-    plan = GameDayPlan("a day", "day.yaml", "digest", (Step("", monkey="pods", pause=timedelta(hours=1)), Step("")))
+    plan = GameDayPlan("a day", "day.yaml", "digest", (Step(monkey="pods", pause=timedelta(hours=1)), Step()))
 
     class NoPods:
         def run_step(self, step: Step, day: GameDayProgress, number: int) -> None:

@@ -159,8 +159,8 @@ def test_one_sender_leaving_does_not_end_anothers_fault(shop):
     shop.configure(budget="cooldown: 0s, max_percent: 100, concurrent: 2, per_group: 2")
     with shop.app() as app, running_agent(app), open_context(read_config(shop.config)) as context:
         agent = agent_for_run(context.fleet_access)
-        scale_down = RunRequest.inject(FaultRequest("scale-down", "shop/web", {"to": 3}, measure=False))
-        cordon = RunRequest.inject(FaultRequest("node-cordon", "node/spare", measure=False))
+        scale_down = RunRequest.inject(FaultRequest("scale-down", "shop/web", {"to": 3}, is_measured=False))
+        cordon = RunRequest.inject(FaultRequest("node-cordon", "node/spare", is_measured=False))
         with sending(context, agent, scale_down):
             until("the first fault", lambda: events(app, Phase.INJECTED))
             with sending(context, agent, cordon):
@@ -171,7 +171,7 @@ def test_one_sender_leaving_does_not_end_anothers_fault(shop):
 
 def test_opting_out_ends_the_fault(shop):
     with shop.app() as app:
-        monkey = monkey_for_injection(app.monkeys, FaultRequest("scale-down", "shop/web", {"to": 3}, measure=False))
+        monkey = monkey_for_injection(app.monkeys, FaultRequest("scale-down", "shop/web", {"to": 3}, is_measured=False))
         app.engine.fire_at("shop/web", monkey, shop.clock.now())
         (held,) = app.fault_holder.active.held()
         assert not app.fault_holder.objection(held)

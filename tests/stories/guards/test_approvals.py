@@ -70,7 +70,7 @@ def test_injection_is_denied_once_its_command_is_gone(shop: Shop, is_retest: boo
     shop.configure(monkey("pods", "pod-delete", approval="{}"), safety="by_hand: {approval: {}}")
     with shop.app() as app, ExitStack() as command:
         context = app.context
-        fault = FaultRequest("pod-delete", "shop/web", measure=False)
+        fault = FaultRequest("pod-delete", "shop/web", is_measured=False)
         if is_retest:
             failed = record_failure(app, "pods", Fault("pod-delete", find_targets(app, "pod", "web-*")[0]))
             fault = FaultRequest("", "", retest=failed, monkey="pods")

@@ -52,8 +52,8 @@ def consenting(shop, fault, uses):
     with shop.app(dry_run=True) as app:
         runners = {
             "inject": monkey_for_injection(app.monkeys, FaultRequest(fault, "shop/web")),
-            "step": monkey_for_step(app.monkeys, step_of(Step("", fault=fault).json())),
-            **{use: monkey_for_step(app.monkeys, step_of(Step("", fault=fault, use=use).json())) for use in uses},
+            "step": monkey_for_step(app.monkeys, step_of(Step(fault=fault).json())),
+            **{use: monkey_for_step(app.monkeys, step_of(Step(fault=fault, use=use).json())) for use in uses},
             **app.monkeys_by_name,
         }
         denied = {name: denials(fire(app, runner)) for name, runner in runners.items()}
@@ -99,7 +99,7 @@ def test_disabling_chaos_ends_a_plug_ins_fault(shop):
     shop.configure()
     label_web(shop, "custom=enabled")
     with shop.app() as app:
-        runner = monkey_for_step(app.monkeys, Step("", fault="scale-down", use="custom", params={"to": 3}))
+        runner = monkey_for_step(app.monkeys, Step(fault="scale-down", use="custom", params={"to": 3}))
         fire(app, runner)
         (held,) = app.fault_holder.active.held()
         assert not objection_to(app.engine_context, lambda *_: runner, held)
@@ -124,11 +124,11 @@ def test_printed_blackhole_label_keeps_the_monkeys_faults(shop):
 def test_limits_apply_only_to_faults_by_hand(shop):
     shop.configure(monkey("pods", "pod-evict"), safety="by_hand: {faults: [scale-down], max_hold: 2m}")
     with shop.app(dry_run=True) as app:
-        scale_down = monkey_for_step(app.monkeys, Step("", fault="scale-down", params={"to": 3}))
+        scale_down = monkey_for_step(app.monkeys, Step(fault="scale-down", params={"to": 3}))
         assert fire(app, scale_down).taken[0].fault.hold.total_seconds() == 120
         assert set(denials(fire(app, replace(scale_down, hold=scale_down.hold * 2)))) == {"by-hand"}
-        assert set(denials(fire(app, monkey_for_step(app.monkeys, Step("", fault="pod-evict"))))) == {"by-hand"}
-        assert fire(app, monkey_for_step(app.monkeys, Step("", monkey="pods"))).taken
+        assert set(denials(fire(app, monkey_for_step(app.monkeys, Step(fault="pod-evict"))))) == {"by-hand"}
+        assert fire(app, monkey_for_step(app.monkeys, Step(monkey="pods"))).taken
 
 
 @pytest.mark.slow

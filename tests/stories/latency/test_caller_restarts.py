@@ -301,7 +301,7 @@ def test_why_and_a_dry_run_show_who_would_be_restarted(shop, capsys):
 def test_game_day_step_can_restart_callers(shop, front):
     shop.configure(cluster="proxy_pods: {sidecar: 'simian-army:1'}")
     measures = MeasureOptions(restart_callers=True)
-    step = Step("", fault="service-latency", use="latency", params={"latency": 600}, measures=measures)
+    step = Step(fault="service-latency", use="latency", params={"latency": 600}, measures=measures)
     with shop.app() as app:
         step_monkey = monkey_for_request(app.monkeys, step.json() | {"hold": 60})
         run = app.engine.fire_at("service shop/web", step_monkey, NOON).run.id
@@ -362,7 +362,14 @@ def test_retest_closes_a_callers_failure_after_inject_with_restarts(shop, front)
     shop.configure(cluster=PROXY_PODS, budget="", safety=f"waivable: [cooldown, hours]\n{ALWAYS_BLACKOUT}")
     waiver = Waiver(("cooldown", "hours"), "ann", "drill")
     hold = timedelta(minutes=1)
-    request = FaultRequest("service-latency", "shop/web", {"latency": 600}, hold, restart_callers=True, waiver=waiver)
+    request = FaultRequest(
+        "service-latency",
+        "shop/web",
+        {"latency": 600},
+        hold,
+        measures=MeasureOptions(restart_callers=True),
+        waiver=waiver,
+    )
     shop.change(
         "Service", "web", {"spec": {"clusterIP": "127.0.0.1", "ports": shop.get("Service", "front")["spec"]["ports"]}}
     )

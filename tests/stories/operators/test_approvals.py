@@ -92,7 +92,7 @@ def test_sessions_of_one_aws_role_are_one_person(shop, app, requester, approver,
 
 
 def test_simultaneous_approvals_from_one_aws_role_count_once(shop, app):
-    run = app.engine.fire(monkey_in(app.monkeys, "shop", Step("evict", monkey="pods")), NOON).run
+    run = app.engine.fire(monkey_in(app.monkeys, "shop", Step(name="evict", monkey="pods")), NOON).run
     for session in ("ada", "bob"):
         approver = acting_as(app, f"{ROLE}/operator/{session} (kubectl, verified)")
         app.context.ledger.append(approver.create(Phase.APPROVED, run))
@@ -129,7 +129,7 @@ def test_operator_who_has_a_step_repeated_cannot_approve_it(shop, app):
 
 
 def test_run_of_a_game_day_object_needs_two_approvers(shop, app):
-    in_shop = monkey_in(app.monkeys, "shop", Step("evict", monkey="pods"))
+    in_shop = monkey_in(app.monkeys, "shop", Step(name="evict", monkey="pods"))
     run = app.engine.fire(in_shop, NOON).run.id
     assert as_operator(shop, "ada", "approve", run).returncode == 0
     assert as_operator(shop, "ada", "approve", run).returncode == Refused.exit_code

@@ -615,7 +615,7 @@ def test_preview_does_not_call_a_counted_workload_unmeasured(shop, prometheus):
     assert "not measured by test requests" in done.stdout
     assert "not measured:" not in done.stdout
     with open_context(read_config(shop.config)) as context:
-        preview = preview_fault(context, FaultRequest("pod-evict", "shop/api", measure=False))
+        preview = preview_fault(context, FaultRequest("pod-evict", "shop/api", is_measured=False))
     assert (preview.reads_counters, preview.unmeasured) == (True, [])
 
 

@@ -279,7 +279,7 @@ def test_approval_keeps_the_measurement_of_callers(shop: Shop) -> None:
 @pytest.mark.slow
 def test_retest_of_a_scale_down_closes_its_failure(shop: Shop) -> None:
     shop.configure()
-    request = FaultRequest("scale-down", "shop/web", {"to": 3}, timedelta(seconds=3), measure=False)
+    request = FaultRequest("scale-down", "shop/web", {"to": 3}, timedelta(seconds=3), is_measured=False)
     with shop.app() as app:
         run = app.engine.fire_at("shop/web", monkey_for_injection(app.monkeys, request), shop.clock.now()).run.id
         shop.change("Node", "node-a", {"spec": {"unschedulable": True}})

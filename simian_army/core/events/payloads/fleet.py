@@ -35,7 +35,7 @@ class RequestData(EventData):
     - ``by_game_day``: True if a game day requested the revert. ``reason`` then explains why.
     - ``step``, ``number``, ``day``: the game day step to run, its number, and the game day's ID.
     - ``params``, ``seconds``: the parameters of the fault or of resilience tests, and the tests' time limit.
-    - ``measure``, ``restart_callers``: see ``FaultRequest``.
+    - ``is_measured``, ``restart_callers``: see ``ManualFault``.
     - ``lock``, ``is_lock_shared``: the lock that the sender holds for as long as it wants the fault (see
       ``DayLocks``).
     - ``settings``: hashes of the CLI's configuration.
@@ -57,7 +57,7 @@ class RequestData(EventData):
     settings: Json | None = json_or_none("settings")
     params: Json = json_object("params")
     seconds: float = seconds("seconds")
-    measure: bool = flag("measure")
+    is_measured: bool = flag("measure")
     restart_callers: bool = flag("restart_callers")
     lock: str = text("lock")
     is_lock_shared: bool = flag("shared")
