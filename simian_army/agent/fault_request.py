@@ -101,5 +101,5 @@ class FaultRequest(ManualFault):
     def check_hold(self, options: FaultOptions, name: str) -> None:
         """Raise ``UsageError`` unless the fault accepts the hold. The message calls the hold by this ``name``."""
         if self.hold is not None and not options.has_hold:
-            raise UsageError(f"invalid {name}: {self.fault} is a one-time action without a duration; omit it")
+            raise UsageError(f"{self.fault} is a one-time action without a duration; omit {name}")
         check_hold(self.hold, [self.fault], name)

@@ -60,4 +60,4 @@ def check_hold(hold: timedelta | None, faults: Collection[str], name: str, monke
     if hold is None:
         return
     for problem in find_hold_problems(hold, faults, monkey):
-        raise UsageError("; ".join(filter(None, [f"invalid {name}: {problem.text}", problem.hint])))
+        raise UsageError("; ".join(filter(None, [f"{name} is invalid: {problem.text}", problem.hint])))

@@ -48,7 +48,7 @@ def with_shorter_hold(monkey: ConfiguredMonkey, hold: timedelta | None, kinds: F
     faults = [fault for fault in monkey.plugin.needs.faults if kinds.options[fault].has_hold]
     if not faults:
         raise UsageError(f"monkey {monkey.name} injects no fault that has a duration, so there is no hold to shorten")
-    check_hold(hold, faults, "hold", MonkeyHold(monkey.name, monkey.hold))
+    check_hold(hold, faults, "the hold", MonkeyHold(monkey.name, monkey.hold))
     return replace(monkey, hold=hold)
 
 

@@ -40,7 +40,7 @@ def monkey_for_step(monkeys: Monkeys, step: Step) -> ConfiguredMonkey:
     if monkey is None:
         raise UsageError(f"the configuration has no monkey named {step.monkey!r}")
     monkey = replace(monkey, measures=monkey.measures | step.measures, only_checks=only_checks)
-    check_hold(step.hold, monkey.plugin.needs.faults, "`hold`", MonkeyHold(monkey.name, monkey.hold))
+    check_hold(step.hold, monkey.plugin.needs.faults, "the step's `hold`", MonkeyHold(monkey.name, monkey.hold))
     return replace(monkey, hold=step.hold or monkey.hold)
 
 

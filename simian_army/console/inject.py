@@ -161,7 +161,7 @@ def _read_request(visit: Visit) -> FaultRequest:
         raise UsageError(f"{typo.text}; {typo.hint}")
     target = visit.values.get("previewed") or read_target(visit)
     request = FaultRequest(fault, target, params, read_hold(visit), reason=visit.reason, waiver=visit.waiver())
-    request.check_hold(options, "hold")
+    request.check_hold(options, "the hold")
     return request
 
 

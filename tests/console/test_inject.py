@@ -265,7 +265,7 @@ def test_confirmation_is_for_the_previewed_pod(shop, visitor):
 
 def test_errors_name_the_field_and_not_an_option(visitor):
     refusal = preview(visitor, fault="scale-down", hold="0s", **{"set-to": "3"})
-    assert "invalid hold: must be longer" in refusal.text
+    assert "the hold is invalid: must be longer" in refusal.text
 
 
 def test_fault_for_another_kind_has_no_form(shop):
