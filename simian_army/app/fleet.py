@@ -38,6 +38,7 @@ from simian_army.scheduler.monkeys import Monkeys
 if TYPE_CHECKING:
     from simian_army.config.schema import Settings
     from simian_army.core.model.entities import Fault, Target
+    from simian_army.core.model.journeys import JourneyReach
     from simian_army.core.model.reasons import Reason
     from simian_army.judge.comparison import ComparisonSettings
     from simian_army.measuring.request_stream import RequestSource
@@ -116,12 +117,14 @@ def build_fleet(
         seed = fleet_seed(loaded)
         monkeys = load_monkeys(loaded, seed, kinds, platforms)
         probing, steady_states, comparisons = _measuring(context, connected, kinds, closing)
-        inputs = GuardInputs(settings, kinds, blackouts, probing, platforms, monkeys.by_name, context)
+        max_age = math.inf if snapshot else CALLERS_MAX_AGE
+        caller_search = cache(partial(_caller_search, context, platforms, max_age))
+        find_journeys = _journey_search(context, platforms, caller_search, max_age)
+        inputs = GuardInputs(settings, kinds, blackouts, probing, platforms, monkeys.by_name, context, find_journeys)
         guards = Guards(all_guards(inputs))
         if cluster := kubernetes_of(platforms):
             cluster.read_annotations(guards.annotations)
 
-        caller_search = cache(partial(_caller_search, context, platforms, math.inf if snapshot else CALLERS_MAX_AGE))
         engine_context = EngineContext(
             fleet=settings.fleet,
             seed=seed,
@@ -134,6 +137,7 @@ def build_fleet(
             sign=partial(marks.sign, context.key),
             stop_command=partial(stop_command, context.zone),
             find_callers=lambda targets: caller_search().find(targets) if cluster else Callers(),
+            find_journeys=find_journeys,
             find_unmeasured=partial(_find_unmeasured, platforms),
             find_annotation_problems=partial(_find_annotation_problems, platforms),
             guards=guards,
@@ -188,6 +192,17 @@ def _caller_search(context: Context, platforms: Mapping[str, Platform], max_age:
     from simian_army.app.workloads import caller_search  # an eviction must not wait for this import
 
     return replace(caller_search(context, cast("Kubernetes", platforms[KUBERNETES])), max_age=max_age)
+
+
+def _journey_search(
+    context: Context, platforms: Mapping[str, Platform], caller_search: Callable[[], CallerSearch], max_age: float
+) -> Callable[[], Sequence[JourneyReach]]:
+    journeys = context.loaded.settings.all_journeys()
+    if not journeys:
+        return tuple
+    from simian_army.app.journey_search import JourneySearch
+
+    return JourneySearch(journeys, platforms, caller_search, context.clock, max_age).find
 
 
 def _find_traffic(

@@ -4,7 +4,7 @@ from __future__ import annotations
 
 import os
 from collections import defaultdict
-from collections.abc import Callable, Mapping
+from collections.abc import Callable, Mapping, Sequence
 from functools import partial
 from typing import TYPE_CHECKING, cast
 from zoneinfo import ZoneInfo
@@ -13,6 +13,7 @@ from simian_army.app.cluster import KUBERNETES, kubernetes_of
 from simian_army.app.limits import budget_guard, segments
 from simian_army.core.fault_options import FaultKinds
 from simian_army.core.model.entities import Target
+from simian_army.core.model.journeys import JourneyReach
 from simian_army.core.model.proxy_faults import RESTART_FAULT, RESTART_USE
 from simian_army.core.model.resilience.names import TEST_POD
 from simian_army.core.plugins.discovery import CONFORMITY, describe_error, installed, pick
@@ -72,6 +73,7 @@ class GuardInputs(Value):
     platforms: Mapping[str, Platform]
     monkeys: Mapping[str, ConfiguredMonkey]
     context: Context | None = None
+    find_journeys: Callable[[], Sequence[JourneyReach]] = tuple
 
     @property
     def safety(self) -> Safety:

@@ -16,6 +16,7 @@ from simian_army.core.events.backends import HaltSwitch, Lease, Ledger, Spool
 from simian_army.core.events.event import EventFactory
 from simian_army.core.fault_options import FaultKinds
 from simian_army.core.model.entities import Fault, Mark, Target
+from simian_army.core.model.journeys import JourneyReach
 from simian_army.core.model.kubernetes.pods import Callers
 from simian_army.core.model.reasons import Reason
 from simian_army.core.plugins.protocols import ConfiguredMonkey
@@ -67,6 +68,7 @@ class CheckContext(FleetContext):
     - ``monkeys``: the configured monkeys by name.
     - ``cluster_uid``: the configured Kubernetes cluster; empty if there is none.
     - ``find_callers`` returns the workloads that call these Services, or a Service in front of these pods.
+    - ``find_journeys`` returns the configured journeys, each with the workloads that it covers.
     - ``find_unmeasured`` returns why each of these callers would get no test requests, given a check of a pod's opt-in.
     - ``find_annotation_problems`` describes the ignored annotations of each of these Kubernetes workloads.
     - ``stop_command`` returns the kubectl command with which a target's owners can stop a fault, given the fault's
@@ -82,6 +84,7 @@ class CheckContext(FleetContext):
     monkeys: Mapping[str, ConfiguredMonkey] = field(default_factory=dict)
     cluster_uid: str = ""
     find_callers: Callable[[Sequence[Target]], Callers] = lambda _targets: Callers()
+    find_journeys: Callable[[], Sequence[JourneyReach]] = tuple
     find_unmeasured: Callable[[Sequence[str], Callable[[Target], bool]], Mapping[str, Reason]] = lambda *_: {}
     find_annotation_problems: Callable[[Sequence[str]], Mapping[str, Sequence[str]]] = lambda _groups: {}
     stop_command: Callable[[Target, timedelta, datetime], str] = lambda _target, _hold, _deadline: ""

@@ -171,6 +171,24 @@ class WorkloadEvidence(Value, omit_defaults=True):
     excused_exits: tuple[ContainerExit, ...] = ()
 
 
+class VisitEvidence(Value, omit_defaults=True):
+    """What a journey's visits showed, in addition to the evidence of any route.
+
+    - ``failed_step``: describes the step that failed most often, and how.
+    - ``during``: how many visits began while the fault was in effect.
+    - ``last_successes``: the Unix times at which the latest visits began that succeeded before the revert.
+    - ``is_optional``: the journey lists the fault's target as optional.
+    - ``has_other_faults``: other faults of the same run could make it fail too.
+    """
+
+    journey: str
+    failed_step: str = ""
+    during: int = 0
+    last_successes: tuple[float, ...] = ()
+    is_optional: bool = False
+    has_other_faults: bool = False
+
+
 class ProbeEvidence(Value, omit_defaults=True):
     """The result of one steady-state probe, or of the test requests to one route. Tolerated probes are left out.
 
@@ -194,6 +212,7 @@ class ProbeEvidence(Value, omit_defaults=True):
     - ``is_cut_off``: the requests went to a pod that was cut off from a dependency.
     - ``failing_seconds``: for how long its requests failed, apart from isolated errors.
     - ``harm_began``: the Unix time at which the outage of a ``broken`` probe began. Isolated errors do not count.
+    - ``visits``: set if its requests are the visits of a journey.
     - ``limits``: what a configured probe accepts. ``caveat``: why it may have missed harm.
     - ``deflected``: the redirects and 429s after the baseline. ``only_redirects``: nothing else ever succeeded.
     """
@@ -223,6 +242,7 @@ class ProbeEvidence(Value, omit_defaults=True):
     harm_began: float | None = None
     limits: ProbeLimits | None = None
     delay_times: DelayTimes | None = None
+    visits: VisitEvidence | None = None
     caveat: str = ""
     deflected: tuple[Deflected, ...] = ()
     only_redirects: bool = False

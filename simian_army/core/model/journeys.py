@@ -6,7 +6,7 @@ from typing import Any
 
 from msgspec import field
 
-from simian_army.core.model.targets import is_called, parse_group
+from simian_army.core.model.entities import Target
 from simian_army.core.util.values import Value
 
 UUID = "uuid"
@@ -93,10 +93,7 @@ class JourneyStep(Value):
 
 
 class Journey(Value):
-    """A configured journey. ``workload``, ``required`` and ``optional`` have names as users type them.
-
-    The methods take a workload's full name, such as ``shop/Deployment/cart``.
-    """
+    """A configured journey. ``workload``, ``required`` and ``optional`` have names as users type them."""
 
     name: str
     steps: tuple[JourneyStep, ...]
@@ -106,22 +103,41 @@ class Journey(Value):
     optional: tuple[str, ...] = ()
     outages: bool = False
 
-    def starts_at(self, group: str) -> bool:
-        """Return True if this is the workload that receives the journey's requests."""
-        return _names_any((self.workload,), group)
 
-    def requires(self, group: str) -> bool:
+class JourneyReach(Value):
+    """The workloads that a journey covers, by their full names, such as ``shop/Deployment/cart``.
+
+    - ``start``: where it starts; empty if it has no ``workload``, or that is unknown.
+    - ``called``: the workloads that ``start`` calls, at any depth.
+    - ``unknown``: why a configured name refers to no single workload, by that name.
+    - ``gaps``: what could not be read. If there are gaps, it may cover more.
+    - ``targets``: the covered workloads as they were listed, or one member of each.
+    """
+
+    journey: Journey
+    start: str = ""
+    required: frozenset[str] = frozenset()
+    optional: frozenset[str] = frozenset()
+    called: frozenset[str] = frozenset()
+    unknown: Mapping[str, str] = field(default_factory=dict)
+    gaps: tuple[str, ...] = ()
+    targets: Mapping[str, Target] = field(default_factory=dict)
+
+    @property
+    def named(self) -> frozenset[str]:
+        """The workloads that the journey is known to use, because it starts there or lists them."""
+        return (self.required | self.optional | {self.start}) - {""}
+
+    @property
+    def covered(self) -> frozenset[str]:
+        """The workloads whose faults the journey judges."""
+        return self.named | self.called
+
+    def requires(self, workload: str) -> bool:
         """Return True if the journey cannot work without a workload, because it lists it as such, or starts there."""
-        return _names_any((self.workload, *self.required), group)
-
-    def lists_as_optional(self, group: str) -> bool:
-        """Return True if the journey must work without a workload."""
-        return _names_any(self.optional, group)
-
-    def names(self, group: str) -> bool:
-        """Return True if the journey starts at a workload or lists it, and so is known to use it."""
-        return self.requires(group) or self.lists_as_optional(group)
+        return workload in self.required or bool(workload and workload == self.start)
 
 
-def _names_any(names: tuple[str, ...], group: str) -> bool:
-    return bool(group) and any(name and is_called(name, parse_group(group)) for name in names)
+def probe_name(journey: str) -> str:
+    """Return the name under which a journey's visits appear among a run's probes and routes."""
+    return f"journey {journey}"

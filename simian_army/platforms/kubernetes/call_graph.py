@@ -75,8 +75,8 @@ class CallGraph(Struct):
                     queue.append(caller)
         return next_hops
 
-    def called_services(self, group: str) -> list[ServiceName]:
-        """Return the Services that a workload calls. A bare word or a shared list of addresses does not count."""
+    def called_services(self, group: str, *, on_any_evidence: bool = False) -> list[ServiceName]:
+        """Return the Services that a workload calls. A bare word or a shared list of addresses is weak evidence."""
         namespace = group.partition("/")[0]
         candidates = set(self.index.ingress_hosts.values())
         for service, calls in self.index.calls.items():
@@ -89,7 +89,7 @@ class CallGraph(Struct):
         called = list[ServiceName]()
         for service in sorted(candidates):
             kinds = {evidence.kind for caller, evidence in self._calls_to([service]) if caller == group}
-            if kinds - {EvidenceKind.WORD, EvidenceKind.SHARED}:
+            if kinds if on_any_evidence else kinds - {EvidenceKind.WORD, EvidenceKind.SHARED}:
                 called.append(service)
         return called
 

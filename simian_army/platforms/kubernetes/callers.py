@@ -95,6 +95,30 @@ class CallerSearch(Struct):
                     found |= graph.backends(service)
         return found - {group}
 
+    def all_dependencies(self, group: str) -> set[str]:
+        """Return the workloads that have this one among their callers, at any depth.
+
+        As in ``find``, any evidence makes a direct caller, but a path continues only along addresses.
+
+        Raises:
+            PlatformError: the Services of a namespace could not be listed.
+        """
+        graph = self._graph(with_dependents=True)
+
+        def backends(caller: str, *, on_any_evidence: bool) -> set[str]:
+            services = graph.called_services(caller, on_any_evidence=on_any_evidence)
+            return set[str]().union(*map(graph.backends, services))
+
+        reached = {group}
+        waiting = [group]
+        found = set[str]()
+        while waiting:
+            caller = waiting.pop()
+            found |= backends(caller, on_any_evidence=True)
+            waiting += backends(caller, on_any_evidence=False) - reached
+            reached.update(waiting)
+        return found - {group}
+
     def _graph(self, *, with_dependents: bool) -> CallGraph:
         def read() -> CallGraph:
             dependents = self.read_dependents() if with_dependents else Dependents({})
