@@ -98,6 +98,11 @@ def is_failing(requests: Sequence[SentRequest]) -> bool:
     return any(request.has_failed for request in requests[-(FAILURES if is_limited else RECOVERED_AFTER) :])
 
 
+def ends_with_failure(requests: Sequence[SentRequest]) -> bool:
+    """Return True if a request failed in a route's last seconds. At a low rate, ``is_failing`` looks further back."""
+    return any(each.has_failed and each.ended_at >= requests[-1].at - WINDOW for each in requests[-RECOVERED_AFTER:])
+
+
 def failing_seconds(requests: Sequence[SentRequest], fault_starts: Sequence[float] = ()) -> float:
     """Return the total length of a route's outages.
 

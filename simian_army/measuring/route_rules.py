@@ -21,6 +21,7 @@ from simian_army.measuring.outages import (
     HEALTHY_AFTER,
     WINDOW,
     Outage,
+    ends_with_failure,
     failing_seconds,
     find_end,
     find_failure_beyond,
@@ -143,7 +144,7 @@ def judge_route(
         was_late=bool(find_outages(allowed)),
         failing_seconds=route.failing_seconds(ordered if limits.owner.tolerance is None else route.caused),
         is_unresolved=is_unresolved,
-        is_still_failing=is_unresolved and is_failing(ordered),
+        is_still_failing=is_unresolved and ends_with_failure(ordered),
         measure_for=FOLLOW_FOR if is_unresolved or is_failing(ordered) or may_become_clear else 0.0,
     )
 

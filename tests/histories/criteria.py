@@ -34,6 +34,7 @@ UNFIXED_CLOSED = "a retest with clear but small harm closes the failure"
 SLOW = "a harmless, undisturbed run measures for too long"
 LINGERS = "a failed run measures for too long"
 ENDLESS = "measuring never ends"
+ENDED_LONG_AGO = "an outage that has ended is reported as still failing"
 
 RECENT = 180.0
 """Errors that ended more seconds before a fault are no reason to deny it, or to doubt its result."""
@@ -142,6 +143,7 @@ CRITERIA = (
     Criterion(
         LINGERS, 0, lambda trial: trial.result == "failed" and trial.lingers is not None, lambda trial: trial.lingers
     ),
+    Criterion(ENDED_LONG_AGO, 0, lambda trial: trial.truth.has_ended, lambda trial: trial.is_still_failing),
     Criterion(ENDLESS, 0, lambda _trial: True, lambda trial: trial.result == "endless"),
 )
 

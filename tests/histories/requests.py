@@ -36,6 +36,7 @@ ROUTE = "Service shop/api"
 TARGET = Target("kubernetes", "pod", "uid", "api-1", "shop", WORKLOAD, None, {})
 TICK = 0.25
 BLIND_SECONDS = 15
+ENDED_AFTER = 5
 
 LONGEST_HEALTHY_WAIT = 60
 """The seconds after a fault in which a healthy run ends. Proxy pods take up to 40 s of them to exit."""
@@ -58,6 +59,9 @@ def run(history: History, retested: EarlierFailure | None, simulation: Simulatio
     if result:
         return Trial(history, truth, result)
 
+    truth = dataclasses.replace(
+        truth, has_ended=simulation.service.last_failure < simulation.clock.now().timestamp() - ENDED_AFTER
+    )
     measured = simulation.measured
     evidence = evidence_of(history, retested, probes=measured.probes, measurement_gap=measured.gap)
     trial = judge(history, truth, evidence, EarlierFailure("fault", "run", WORKLOAD, routes=(ROUTE,)))
@@ -83,8 +87,15 @@ class Service:
         self.timeout = HANG if history.fault in PACKET_FAULTS else DEFAULT_TIMEOUT
         self.is_clean = not (history.error_share or history.expected)
         self.is_hit_by_burst = False
+        self.last_failure = math.inf
 
     def respond(self, unix_time: float) -> tuple[Response, float]:
+        response, seconds = self._draw_response(unix_time)
+        if response.fine is False:
+            self.last_failure = unix_time + seconds
+        return response, seconds
+
+    def _draw_response(self, unix_time: float) -> tuple[Response, float]:
         has_begun = self.effect is not None and unix_time >= self.effect
         at = unix_time - self.effect if has_begun else min(unix_time - EPOCH, -0.01)
         history = self.history

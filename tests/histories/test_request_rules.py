@@ -69,6 +69,7 @@ CHANGES = {
     "measuring until the end": ((route_rules, "FOLLOW_FOR", 0), lambda h: harmed(h) and h.tolerance == 60),
     "stop when healthy": ((SteadyStateRecord, "is_settled", returning(False)), harmless),
     "stop when failed": ((SteadyStateRecord, "must_stop", returning(False)), harmed),
+    "failure at the end": ((route_rules, "ends_with_failure", outages.is_failing), during("delay", harmed)),
     "lost requests": ((Route, "has_lost_requests", returning(False)), lambda h: harmed(h) and h.tolerance),
     "release": ((verdict, "_releases_before", returning([])), disturbed_by("broken release")),
 }

@@ -31,12 +31,13 @@ class Truth:
     """What a source could have seen. A driver computes this from the history, without the product's rules.
 
     ``exemptions`` maps a criterion's name to the reason why no judge could meet it in this history.
-    Four more facts test the rules that visible and serious harm do not:
+    Five more facts test the rules that visible and serious harm do not:
 
     - ``was_down``: a serious outage could be seen before the fault, and still continued.
     - ``is_permitted``: the harm ended, and took at most half of the allowance or tolerance.
     - ``is_unfixed``: there is clear harm, however small, and neither an allowance nor a tolerance.
     - ``has_gap``: the source lost its evidence of a part of the fault, so it may have missed any harm.
+    - ``has_ended``: requests failed, but none in the last seconds of the measurement.
     """
 
     is_visible: bool
@@ -47,6 +48,7 @@ class Truth:
     is_permitted: bool = False
     is_unfixed: bool = False
     has_gap: bool = False
+    has_ended: bool = False
 
 
 @dataclass(frozen=True)
@@ -67,6 +69,7 @@ class Trial:
     is_slow: bool = False
     lingers: bool | None = None
     with_other_route: str = ""
+    is_still_failing: bool = False
 
 
 Driver = Callable[[History, EarlierFailure | None], Trial]
@@ -126,4 +129,11 @@ def judge(history: History, truth: Truth, evidence: FaultEvidence, failure: Earl
     verdict = decide(evidence)
     result = qualified(verdict.result, verdict.workloads[WORKLOAD].shown_qualifier or verdict.qualifier)
     closes = any(retest.state == "closed" for retest in verdict.workloads[WORKLOAD].retests or ())
-    return Trial(history, truth, result, closes, failure if result == "failed" else None)
+    return Trial(
+        history,
+        truth,
+        result,
+        closes,
+        failure if result == "failed" else None,
+        is_still_failing=bool(evidence.still_failing),
+    )

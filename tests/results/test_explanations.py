@@ -19,7 +19,7 @@ from simian_army.results.explain.outcome_explanations import explain_for_owner, 
 from simian_army.results.runs.run_results import run_result
 from simian_army.terminal.result import print_result
 from tests.results.evidence import CART, EXAMPLES, WEB, evidence, route, workload
-from tests.results.outcomes import judged, run_of
+from tests.results.outcomes import POD, judged, run_of
 
 NODE = Target("kubernetes", "node", "uid", "worker-1", "", "", None, {})
 LEDGER = "bank/Deployment/ledger"
@@ -184,6 +184,13 @@ def test_owner_of_a_caller_does_not_learn_the_target():
     explanation = explain_for_owner(judged(found), [LEDGER])
     assert explanation.headline == "Requests to bank/ledger failed after a dependency lost a pod."
     assert "shop" not in str(explanation.as_json())
+
+
+def test_own_service_is_not_called_a_dependency():
+    service = replace(POD, kind="service", name="web", group="shop/Service/web")
+    found = evidence(workload(service.group), workload(WEB, "affected", crashed=True))
+    explanation = explain_for_owner(judged(found, fault="service-latency", target=service), [WEB])
+    assert explanation.headline == "shop/web crashed after the Service of shop/web was slowed down."
 
 
 def test_json_keeps_the_reason_and_gains_the_explanation():

@@ -8,6 +8,7 @@ from simian_army.core.evidence.pass_criteria import PassCriteria
 from simian_army.core.evidence.real_work import ErrorTimes
 from simian_army.core.util.values import replace
 from simian_army.faults.pass_criteria import NODE_LOSS, POD_LOSS, latency, pressure
+from simian_army.results.base.advice import to_record_cause
 from simian_army.results.explain.cause_advice import advice_for
 from simian_army.results.explain.request_causes import describe_counted_errors, request_cause
 from tests.results.evidence import CART, WEB, counted, evidence, route, workload
@@ -72,7 +73,6 @@ CASES = {
     "the replacement's route is not measured": (None, [evicted(), CALLER], [errors(502, 120, 150)], STILL_FAILING),
     "overload during a long preStop sleep": (OVERLOAD, [SHORT_OF_A_POD], [errors(503, 101, 120)], OUTAGE),
     "overload with timeouts": (OVERLOAD, [SHORT_OF_A_POD], [errors("timed out", 103, 123)], OUTAGE),
-    "no other pod was ready": (None, [evicted(lowest_ready=0)], [errors(503, 100, 120)], OUTAGE),
     "the Service selects no other pod": (None, [evicted(lowest_ready=2)], [errors("refused", 100, 120)], OUTAGE),
     "a few errors at each end": (None, [evicted(lowest_ready=2)], [errors(503, 100, 120)], {"failing_seconds": 2}),
     "errors end long before the replacement": (CUT, [SHORT_OF_A_POD], [errors(503, 100, 106)], OUTAGE),
@@ -219,3 +219,18 @@ def test_statefulset_gets_no_test_command():
     advice = advice_for(cause_of([evicted(name="shop/StatefulSet/db")], errors("refused", 100, 101)))
     assert advice
     assert not any("--only" in step.command for step in advice)
+
+
+@pytest.mark.parametrize("callers", [[], [CALLER]])
+@pytest.mark.parametrize("last_error", [102, 120])
+def test_errors_without_any_ready_pod_are_no_flaw_of_the_shutdown_or_the_capacity(callers, last_error):
+    cause = cause_of([evicted(lowest_ready=0), *callers], errors(502, 100, last_error), **OUTAGE)
+    assert cause.code is CauseCode.UNKNOWN
+    assert "preStop" not in str(advice_for(cause))
+
+
+def test_replacement_that_still_fails_may_be_warming_up():
+    cause = cause_of([evicted()], errors(503, 120, 150), **STILL_FAILING)
+    for text in (cause.text, to_record_cause("run", cause).command):
+        assert "broken" in text
+        assert "warm" in text

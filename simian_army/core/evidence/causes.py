@@ -55,6 +55,11 @@ class CauseCode(StrEnum):
         return cls.UNKNOWN
 
 
+def cause_words(code: str) -> str:
+    """Return a cause in a few words. A measurement ends too soon to distinguish a broken pod from a slow one."""
+    return "broken replacement or slow warm-up" if code == CauseCode.BROKEN_REPLACEMENT else code.replace("-", " ")
+
+
 class FailureCause(Value, omit_defaults=True):
     """Why a ``workload`` failed.
 

@@ -4,7 +4,7 @@ from __future__ import annotations
 
 from collections.abc import Iterable, Iterator
 
-from simian_army.core.evidence.causes import FailureCause
+from simian_army.core.evidence.causes import FailureCause, cause_words
 from simian_army.core.util.printed_commands import SHELL_COMMANDS, simian
 from simian_army.core.util.text import join_first
 from simian_army.results.base.explanation import Advice
@@ -26,7 +26,7 @@ def to_record_cause(run: str, cause: FailureCause | None = None, target: str = "
 
     It names a cause by its code, because the cause's text may quote a tenant. An inferred cause stays a guess.
     """
-    text = f"{'probably ' if cause.is_inferred else ''}{cause.code.replace('-', ' ')}" if cause else "TEXT"
+    text = f"{'probably ' if cause.is_inferred else ''}{cause_words(cause.code)}" if cause else "TEXT"
     if target:
         return Advice(RECORD_CAUSE, simian("analyse {} --target {} --cause {}", run, target, text))
     return Advice(RECORD_CAUSE, simian("analyse {} --cause {}", run, text))

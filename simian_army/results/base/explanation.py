@@ -7,7 +7,7 @@ from typing import Any
 
 from msgspec import to_builtins
 
-from simian_army.core.evidence.causes import CauseCode
+from simian_army.core.evidence.causes import CauseCode, cause_words
 from simian_army.core.util.values import Value, replace
 
 UNKNOWN = "The cause is unknown."
@@ -46,7 +46,7 @@ class Explanation(Value):
     @property
     def short_cause(self) -> str:
         """The recognised cause in a word or two, such as ``no room``; empty if there is none."""
-        return "" if self.cause_code == CauseCode.UNKNOWN else self.cause_code.replace("-", " ")
+        return "" if self.cause_code == CauseCode.UNKNOWN else cause_words(self.cause_code)
 
     @property
     def observation(self) -> str:

@@ -38,7 +38,7 @@ _REQUEST_ADVICE = {
     CauseCode.FAILOVER: ("Shorten the failover, or make the clients of {} retry until it is over", ""),
     CauseCode.OVERLOAD: ("Give {} enough replicas or capacity to lose a pod", ""),
     CauseCode.BROKEN_REPLACEMENT: (
-        "Fix what new pods of {} start with, and make its readiness probe fail if it cannot serve requests",
+        "Make the readiness probe of {} fail until it can serve requests, and if new pods never can, fix them",
         "startup",
     ),
     CauseCode.STALE_ADDRESS: ("Make {} resolve its dependency's name again, and reconnect, after an error", ""),

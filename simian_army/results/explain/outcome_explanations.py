@@ -72,6 +72,9 @@ NO_EVENTS = "Kubernetes Events may explain more, but Simian Army has no permissi
 _ASK_FOR_ANALYSIS = Advice("The workload gets no more faults until an operator records the cause")
 _ASK_FOR_REVERT = Advice("Ask an operator to undo the change that remains")
 
+_IN_FRONT_OF_PODS = {"service": "Service", **dict.fromkeys(("virtualservice", "backendtrafficpolicy"), "route")}
+"""The kinds of target that lead to the affected workloads, so that they are no dependency of those."""
+
 _MAY_NOT_HAVE_HAPPENED = (Code.NO_EFFECT, Code.EFFECT_UNSEEN, Code.INJECTION_UNKNOWN, Code.NOT_AS_PLANNED)
 
 
@@ -381,7 +384,9 @@ class _Outcome(Value):
             return Explanation(headline, described, next=self._advice(causes, ()), cause_code=causes[0].code)
         if stopping := [name for name in self.data.lost_at_shutdown if name in self.results]:
             observed = f"A pod of {name_list(stopping)} was terminating when requests failed."
-            steps = self._advice([FailureCause(name, CauseCode.CUT_AT_SHUTDOWN, "") for name in stopping], ())
+            emptied = {each.name for each in self.evidence.workloads if each.lowest_ready == 0}
+            draining = [name for name in stopping if name not in emptied]  # the others' traffic had nowhere to go
+            steps = self._advice([FailureCause(name, CauseCode.CUT_AT_SHUTDOWN, "") for name in draining], ())
             return Explanation(headline, observed, next=steps, cause_code=CauseCode.UNKNOWN)
         return self._explain_measurement(headline)
 
@@ -444,6 +449,9 @@ class _Outcome(Value):
         if kind in ("node", "zone"):
             return FaultWords(self.data.fault, f"a {kind}")
         is_caller = all(result.role == "caller" for result in self.results.values())
+        if kind in _IN_FRONT_OF_PODS and not (is_caller or self.evidence.criteria.is_external):
+            backends = [name for name, result in self.results.items() if result.role != "caller"]
+            return FaultWords(self.data.fault, f"the {_IN_FRONT_OF_PODS[kind]} of {name_list(backends)}")
         return FaultWords(self.data.fault, "another workload" if kind == "pod" and not is_caller else "a dependency")
 
     @property

@@ -156,9 +156,14 @@ def _cause_without_delay(
         return cause
 
     candidates = [_ready_too_early(unknown, errors), _hang(unknown, errors)]
-    if evidence.criteria.allowance is None:  # otherwise, the pod had no chance to shut down
+    had_no_pod = any(provider.lowest_ready == 0 for provider in errors[0].providers)
+    # A crashed pod has no chance to shut down, and no shutdown helps if the traffic has nowhere else to go.
+    if evidence.criteria.allowance is None and not had_no_pod:
         candidates.append(_cut_at_shutdown(unknown, errors))
     causes = [cause for cause in candidates if cause]
+    if had_no_pod and not causes:
+        observed = f"No pod{_of_dependency(unknown)} was ready for a time, and requests {_describe(errors[0])}."
+        return replace(unknown, text=f"{UNKNOWN} {observed}", is_inferred=False)
     return causes[0] if len(causes) == 1 else None
 
 
@@ -258,19 +263,19 @@ def _overload(unknown: FailureCause, errors: Sequence[_Errors]) -> FailureCause 
 
 
 def _broken_replacement(unknown: FailureCause, errors: Sequence[_Errors]) -> FailureCause | None:
-    """Match errors that began just after a replacement turned ready, and never ended."""
+    """Match errors that began just after a replacement turned ready, and outlasted the measurement."""
     matching = [kind for kind in errors if _began_with_replacement(kind) and kind.route.is_still_failing]
     replacement = _started_by(matching[0]) if matching else None
     if replacement is None or not _is_nearly_all(matching, errors):
         return None
     seconds = matching[0].requests.last - replacement.ready_at
-    if seconds < LASTING:  # a halt ended the measurement, so the pod may only have been warming up
+    if seconds < LASTING:  # a halt ended the measurement before the errors showed anything
         return None
 
     pod = _visible(unknown, replacement.pod)
     text = (
-        f"{_replacement_subject(unknown, pod)} is probably broken: requests {_describe(matching[0])} "
-        f"from when it turned ready, and still failed {duration_text(seconds)} later."
+        f"{_replacement_subject(unknown, pod)} is probably either broken or slow to warm up: requests "
+        f"{_describe(matching[0])} from when it turned ready, and still failed {duration_text(seconds)} later."
     )
     return replace(unknown, code=CauseCode.BROKEN_REPLACEMENT, text=text, pod=pod)
 

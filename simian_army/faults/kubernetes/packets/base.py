@@ -51,7 +51,7 @@ class PacketFault(KubernetesFault):
     }
     effect: ClassVar[str]
     """The word for an affected packet, such as ``dropped``."""
-    needs_traffic: ClassVar[str] = "the callers have traffic"
+    if_idle: ClassVar[str] = "; run the fault while the callers have traffic"
 
     def pods(self, target: Json) -> Sequence[Json]:
         """Return the pods that the fault should affect now."""
@@ -200,7 +200,7 @@ class PacketFault(KubernetesFault):
         statuses = [injector.status for injector in injectors if injector.status]
         packets = sum(status.packets for status in statuses)
         if not packets:
-            detail = f"no packet was {self.effect}; run the fault while {self.needs_traffic}"
+            detail = f"no packet was {self.effect}{self.if_idle}"
             return Evidence(holds=False, detail=detail, under_way=True)
         detail = f"{counted(packets, 'packet')} {self.effect} so far, in {counted(len(statuses), 'pod')}"
         has_expired = any(status.state == "expired" for status in statuses)

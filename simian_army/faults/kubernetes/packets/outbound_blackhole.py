@@ -45,7 +45,7 @@ class OutboundBlackhole(PodPacketFault):
     """
 
     name = "outbound-blackhole"
-    needs_traffic = "the pod uses that port"
+    if_idle = "; run the fault while the pod uses that port"
     shortest_hold = timedelta(seconds=30)  # time to start, and for glibc's resolver to give up after 20 s
     only_removes_pods = True  # it removes none, so a crash of its pod is a finding
     undo = {

@@ -20,6 +20,10 @@ class PodBlackhole(PodPacketFault):
     name = "pod-blackhole"
     shortest_hold = timedelta(seconds=30)  # time to start, the allowance, and 10 s for a request to hang
     default_hold = timedelta(seconds=45)  # about as long as Kubernetes takes to notice a dead node
+    if_idle = (
+        ", so the pod had no connections in use. Callers that keep their connections may all use other pods: "
+        "name a busy pod, or run the fault while the callers have traffic"
+    )
     params = {
         "allowance": Param(
             int,
