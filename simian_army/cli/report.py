@@ -13,10 +13,12 @@ from simian_army.actions.report import events_of
 from simian_army.app.context import Context, open_context, read_config_for_reading
 from simian_army.app.coverage import read_coverage
 from simian_army.app.fleet import build_fleet
+from simian_army.app.journey_tables import read_journey_tables
 from simian_army.app.limits import read_pauses
 from simian_army.core.events.event import Phase
 from simian_army.core.util.errors import SimianError, UsageError
 from simian_army.core.util.printed_commands import as_called, simian
+from simian_army.core.util.values import replace
 from simian_army.features.gameday.report import read_report
 from simian_army.features.resilience.report.formats import write
 from simian_army.report.formats import Format, format_of
@@ -105,6 +107,7 @@ def _read_period(context: Context, since: str) -> PeriodReport:
     try:
         with build_fleet(context, snapshot=True) as fleet:
             coverage = read_coverage(fleet)
+            journeys = read_journey_tables(fleet)
     except SimianError as error:  # the rest needs only the ledger, and is useful without access to the cluster
         return without_coverage(read(), str(error))
-    return read(coverage=coverage)
+    return replace(read(coverage=coverage), journeys=journeys)

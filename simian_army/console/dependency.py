@@ -7,11 +7,14 @@ from functools import partial
 
 from simian_army.app.dependency_impact import read_dependencies, read_impact
 from simian_army.app.fleet import Fleet
+from simian_army.app.journey_tables import read_journey_tables
 from simian_army.console.model import Console, View
 from simian_army.core.util.errors import UsageError
 from simian_army.core.util.text import MAX_NAME, join_first, one_line
 from simian_army.report import dependency_impact as text
+from simian_army.results.base.phrases import short_names
 from simian_army.results.fleet.dependency_impact import Impact
+from simian_army.results.fleet.journey_table import JourneyTable
 from simian_army.results.resilience.self_reports import CAVEAT
 
 MAX_ROWS = 200
@@ -25,8 +28,9 @@ def dependency_view(console: Console) -> View:
 def _read(console: Console, query: Mapping[str, str]) -> Mapping[str, object]:
     name = one_line(query.get("name", ""), MAX_NAME)
     values = {"name": name, "text": text, "caveat": CAVEAT, "most": MAX_ROWS}
-    values |= {"impact": None, "problem": "", "known": None, "gaps": ()}
+    values |= {"impact": None, "problem": "", "known": None, "gaps": (), "journeys": ()}
     with console.fleet() as fleet:
+        values["journeys"] = [table for table in read_journey_tables(fleet) if _mentions(table, name.lower())]
         try:
             if name:
                 impact = _find_impact(fleet, name.lower())
@@ -35,6 +39,10 @@ def _read(console: Console, query: Mapping[str, str]) -> Mapping[str, object]:
         except UsageError as error:
             return values | {"problem": str(error)}
     return values | {"known": list(known.items()), "gaps": gaps}
+
+
+def _mentions(table: JourneyTable, name: str) -> bool:
+    return not name or any(name in short_names(row.workload) for row in table.rows)
 
 
 def _find_impact(fleet: Fleet, name: str) -> Impact:

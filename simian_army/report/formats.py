@@ -36,6 +36,7 @@ def render(report: Report | PeriodReport, form: Format) -> str:
         content.pop("resilience", None)  # its layout is internal; `simian test --json` has the same results
         if isinstance(report, PeriodReport) and report.coverage:
             content["coverage"] = report.coverage.as_json()
+        content["journeys"] = [table.as_json() for table in report.journeys]
         encoded = msgspec.json.encode(content, enc_hook=lambda finding: dict(finding.data))
         return msgspec.json.format(encoded, indent=2).decode() + "\n"
     module = _writer(form)

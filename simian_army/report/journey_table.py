@@ -4,12 +4,16 @@ from simian_army.core.util.text import counted
 from simian_army.results.base.phrases import short_names
 from simian_army.results.fleet.journey_table import COLUMNS, Column, JourneyCell, JourneyRow, JourneyTable
 
+TITLE = "Journeys today"
+
 
 def headline(table: JourneyTable) -> str:
     """Return the answer, such as ``order needs 2 of 4 services (1 declared); 1 is not tested``."""
     services = table.services
+    if not table.rows:
+        return f"it is unknown which services {table.journey} needs"
     if not services:
-        return f"{table.journey} covers {'only the workload where it starts' if table.rows else 'no workload'}"
+        return f"{table.journey} covers only the workload where it starts"
     needed = sum(row.is_needed is True for row in services)
     text = f"{table.journey} needs {needed} of {counted(len(services), 'service')}"
     if declared := sum(row.is_required for row in services):
@@ -19,10 +23,11 @@ def headline(table: JourneyTable) -> str:
     return text
 
 
-def heads(table: JourneyTable) -> list[str]:
+def heads(table: JourneyTable, *, is_upper: bool = True) -> list[str]:
     """Return the columns' titles. The delay is in the title if all cells have the same."""
     delay = _common_delay(table)
-    return ["SERVICE", "LOSES A POD", f"IS {delay:,} ms SLOWER" if delay else "IS SLOWER", "IS DOWN"]
+    titles = ["Service", "Loses a pod", f"Is {delay:,} ms slower" if delay else "Is slower", "Is down"]
+    return [title.upper().replace(" MS ", " ms ") for title in titles] if is_upper else titles
 
 
 def rows(table: JourneyTable) -> list[list[str]]:

@@ -11,6 +11,7 @@ from simian_army.core.model.tested_workloads import Subject
 from simian_army.core.util.text import join_first, printable
 from simian_army.core.util.times import TimeForm, format_time, zone_name
 from simian_army.report import coverage as coverage_text
+from simian_army.report import journey_table
 from simian_army.report.charts import Axis, limits_in_sight
 from simian_army.report.findings.recorded import TargetProblems, split_info
 from simian_army.report.matrix import CELL_SYMBOLS, Matrix, matrix_of
@@ -51,6 +52,7 @@ from simian_army.report.words import (
 from simian_army.results.base.explanation import Advice
 from simian_army.results.base.measurements import STAGES, Measurement, Sample, values_in
 from simian_army.results.fleet.coverage import Coverage
+from simian_army.results.fleet.journey_table import JourneyTable
 
 BARS = "▁▂▃▄▅▆▇█"
 CHART_WIDTH = 24
@@ -82,6 +84,7 @@ def write_report(report: Report) -> str:
             "**What to do next**" if report.explanation.next else "",
             advice_list(report.explanation.next),
             *(_findings(report.runs[0].problems) if len(report.runs) == 1 else ()),
+            *_journeys(report.journeys),
             "## Details",
             bullets(
                 f"planned: {text(report.runs[0].planned)}" if len(report.runs) == 1 else "",
@@ -118,6 +121,7 @@ def write_period(report: PeriodReport) -> str:
             bullets(f"fleet: {text(report.fleet)}, {text(locations_text(report.locations))}"),
             advice_list(report.advice),
             *(part for each in report.workloads if each.problems for part in _problems(each, names[each.name])),
+            *_journeys(report.journeys),
             *_follow_ups(report),
             *_activities(report),
             "## Results" if report.workloads else "",
@@ -127,6 +131,15 @@ def write_period(report: PeriodReport) -> str:
             evidence_line(report.evidence),
         ]
     )
+
+
+def _journeys(tables: Sequence[JourneyTable]) -> Iterator[str]:
+    if tables:
+        yield f"## {journey_table.TITLE}"
+    for each in tables:
+        yield f"**{text(journey_table.headline(each))}**"
+        yield table(journey_table.heads(each, is_upper=False), journey_table.rows(each))
+        yield from (text(f"The table may be incomplete: {gap}") for gap in each.gaps)
 
 
 def write_coverage(fleets: Sequence[Coverage]) -> str:

@@ -24,6 +24,7 @@ from simian_army.results.base.measurements import Measurement, SteadyStateResult
 from simian_army.results.base.result import Result, ResultKind
 from simian_army.results.base.sent_requests import RequestTotals
 from simian_army.results.fleet.coverage import Coverage
+from simian_army.results.fleet.journey_table import JourneyTable
 from simian_army.results.runs.view import RunStage
 
 Status = Literal["failed", "inconclusive", "passed", "skipped"]
@@ -303,6 +304,7 @@ class Report(Value):
 
     ``about`` identifies the report's subject, such as ``run ab12 of monkey pods``. ``resilience`` is None unless the
     run was one of resilience tests, which the package ``resilience`` renders. It is empty if they were denied.
+    ``journeys`` has the current table of each journey that a game day ran.
     """
 
     id: str
@@ -323,6 +325,7 @@ class Report(Value):
     label: str = "not tested"
     explanation: Explanation = Explanation("")
     stage: RunStage = RunStage.FINISHED
+    journeys: Sequence[JourneyTable] = ()
 
     @property
     def advice(self) -> tuple[Advice, ...]:
@@ -477,3 +480,4 @@ class PeriodReport(Value):
     gaps: tuple[str, ...] = ()
     conformity: Conformity | None = None
     game_days: tuple[PastGameDay, ...] = ()
+    journeys: Sequence[JourneyTable] = ()

@@ -11,6 +11,7 @@ from jinja2 import ChoiceLoader, Environment, PackageLoader, StrictUndefined
 
 from simian_army.core.util.text import printable
 from simian_army.core.util.times import TimeForm, format_time, zone_name
+from simian_army.report import journey_table
 from simian_army.report.model import Status
 
 SIGNS: Mapping[Status, str] = {"passed": "✓", "failed": "✗", "inconclusive": "?", "skipped": "-"}
@@ -40,6 +41,7 @@ def environment(*packages: str) -> Environment:
         auto_reload=False,
     )
     templates.globals.update(signs=SIGNS, format_time=format_time, TimeForm=TimeForm, zone_name=zone_name)
+    templates.globals.update(journey_text=journey_table)
     return templates
 
 

@@ -6,11 +6,12 @@ from collections.abc import Sequence
 
 from simian_army.core.util.times import TimeForm, format_time, zone_name
 from simian_army.report import coverage as coverage_text
-from simian_army.report import words
+from simian_army.report import journey_table, words
 from simian_army.report.model import Cause, PeriodReport, Report, Section
 from simian_army.results.base.explanation import Explanation
 from simian_army.results.runs.failures import WorkloadFailure
 from simian_army.terminal import output
+from simian_army.terminal.journey_table import print_journey_table
 from simian_army.terminal.result import LABEL_WIDTH, print_explanation
 
 MAX_FAILURES = 5
@@ -30,6 +31,8 @@ def print_report(report: Report, failures: Sequence[WorkloadFailure]) -> None:
             output.say(run.name, "bold")
             _print_result(run.label, run.explanation)
         _print_tables(run)
+    for table in report.journeys:
+        print_journey_table(table)
 
     output.say(f"{words.about_text(report)}; by {report.by}")
     for fact, names in words.people_facts(report).items():
@@ -45,6 +48,8 @@ def print_period(report: PeriodReport) -> None:
     output.say("; ".join(f"{figure.count} {figure.label}" for figure in words.key_figures(report)))
     for gap in report.gaps:
         output.say(gap, "yellow")
+    for table in report.journeys[: output.MAX_ROWS]:
+        output.say(journey_table.headline(table))
     workloads = report.coverage.workloads if report.coverage else ()
     failures = [row[:-1] for row in coverage_text.weakness_rows(workloads)]  # without the long evidence
     _print_first(coverage_text.WEAKNESS_HEADS[:-1], failures, MAX_FAILURES)

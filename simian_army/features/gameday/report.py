@@ -9,10 +9,13 @@ from math import inf
 from simian_army.actions.open_days import open_days
 from simian_army.actions.report import read_views
 from simian_army.app.context import Context
+from simian_army.app.fleet import build_fleet
+from simian_army.app.journey_tables import read_journey_table
 from simian_army.core.events.event import AuditEvent, Phase
 from simian_army.core.events.payloads.game_days import GameDayData, PlannedStep, WaitData
 from simian_army.core.events.payloads.older_keys import STATES
-from simian_army.core.events.payloads.results import SteadyStateData
+from simian_army.core.events.payloads.results import OutcomeData, SteadyStateData
+from simian_army.core.util.errors import SimianError
 from simian_army.core.util.times import TimeForm, format_time
 from simian_army.core.util.values import replace
 from simian_army.features.gameday.log import GameDayLog
@@ -27,6 +30,7 @@ from simian_army.report.runs import (
 )
 from simian_army.results.base.explanation import Explanation
 from simian_army.results.base.result import ANY, INJECTED, REFUSED, Result, sentence
+from simian_army.results.fleet.journey_table import JourneyTable
 from simian_army.results.runs.game_day_progress import (
     FOR_PERSON,
     ORDERED,
@@ -58,6 +62,7 @@ def read_report(context: Context, events: Sequence[AuditEvent]) -> Report:
     if events[0].phase is not Phase.GAMEDAY:
         return _read_run_or_step(log, views, events, fleet)
     report = read_game_day(log, events, fleet, views)
+    report = replace(report, journeys=_read_journeys(context, report))
     days = open_days(context.ledger, views.now, context.day_locks) if report.ended is None else ()
     if not any(found.day.id == report.id and found.is_running is not False for found in days):
         return report
@@ -101,6 +106,24 @@ def read_game_day(log: GameDayLog, events: Sequence[AuditEvent], fleet: str, vie
         label=result.label,
         explanation=explanation.with_notes(tally, day.waiver.note if day.waiver else ""),
     )
+
+
+def _read_journeys(context: Context, report: Report) -> list[JourneyTable]:
+    """Return the current table of each journey that a game day ran, unless the platforms cannot be read."""
+    configured = context.loaded.settings.journeys
+    outcomes = (
+        context.ledger.read_runs([step.run for step in report.runs if step.run], Phase.JUDGED) if configured else ()
+    )
+    faults = [evidence for judged in outcomes if (evidence := OutcomeData.of(judged).evidence)]
+    ran = {probe.visits.journey for evidence in faults for probe in evidence.probes if probe.visits}
+    names = [name for name in configured if name in ran]
+    if not names:
+        return []
+    try:
+        with build_fleet(context, snapshot=True) as fleet:
+            return [read_journey_table(fleet, name) for name in names]
+    except SimianError as error:  # the rest of the report needs only the ledger
+        return [JourneyTable(name, (), [str(error)]) for name in names]
 
 
 def _read_run_or_step(log: GameDayLog, views: RunViews, events: Sequence[AuditEvent], fleet: str) -> Report:
