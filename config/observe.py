@@ -24,7 +24,8 @@ from simian_army.core.util.text import quoted, whole_number
 SHORTEST_TOKEN = 16
 """The minimum length of a bearer token, so that it is hard to guess."""
 
-NoticeEvent = StrEnum("NoticeEvent", [*map(str, Phase), FIXED])  # type: ignore[misc]  # mypy needs literal members
+_NOTIFIED_PHASES = [str(phase) for phase in Phase if phase is not Phase.NOTIFIED]  # each would cause another
+NoticeEvent = StrEnum("NoticeEvent", [*_NOTIFIED_PHASES, FIXED])  # type: ignore[misc]  # mypy needs literal members
 """The events that ``on`` accepts."""
 
 

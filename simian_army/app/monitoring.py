@@ -17,7 +17,7 @@ from simian_army.agent.agent import Agent, Trigger
 from simian_army.app.cached_read import CachedRead
 from simian_army.app.coverage import read_coverage
 from simian_army.app.fleet import Fleet
-from simian_army.app.notices import check_notifiers, subscriptions_of
+from simian_army.app.notices import check_notifiers, notifications_of, subscriptions_of
 from simian_army.core.events.event import AuditEvent, Listener, Phase, notify_all
 from simian_army.core.util.clock import Clock, SystemClock
 from simian_army.core.util.errors import ConfigError, LedgerError, SimianError
@@ -30,7 +30,9 @@ from simian_army.monitoring.event_listeners import OncePerEvent
 from simian_army.monitoring.health import HEALTH_FILE_INTERVAL, AgentStatus, HealthFiles, alive, ready
 from simian_army.monitoring.ledger_reader import HeadLog, LedgerReader
 from simian_army.monitoring.metrics import Metrics
+from simian_army.monitoring.notifications import dispatcher
 from simian_army.monitoring.notifications.channel import Notifications
+from simian_army.monitoring.notifications.positions import Positions
 from simian_army.monitoring.open_faults import OpenFaultCounts
 from simian_army.results.fleet.failure_updates import may_close_failures
 
@@ -55,8 +57,9 @@ def start_monitoring(loaded: LoadedConfig, log: Listener, clock: Clock | None = 
     secrets = [settings.key.get_secret_value(), settings.observe.token.get_secret_value(), ledger_password]
     secrets += [key.get_secret_value() for key in settings.earlier_keys]
     mask = secret_masker(secrets, [section.with_ for section in settings.notices])
-    notifications = Notifications(settings.fleet, subscriptions_of(loaded, metrics.count_notice, clock))
-    check_notifiers(loaded, notifications.subscriptions)
+    subscriptions = subscriptions_of(loaded, metrics.count_notice, clock)
+    check_notifiers(loaded, subscriptions)
+    notifications = notifications_of(loaded, subscriptions)
     notifications.start()
     try:
         yield Monitoring(loaded, log, clock, metrics, notifications, mask)
@@ -89,21 +92,25 @@ class Monitoring:
     url: str = ""
     logs_hash: bool = True
     _once: OncePerEvent = field(init=False)
+    _dispatcher: dispatcher.Dispatcher | None = None
 
     def __post_init__(self) -> None:
-        self._once = OncePerEvent((self._log_halt, self.metrics.handle, self.notifications.handle))
+        self._once = OncePerEvent((self._log_halt, self.metrics.handle, self._notify))
 
     def handle(self, event: AuditEvent) -> None:
         """Log an event, count it, and send its notifications."""
         notify_all(event, (self._log_own, self._once.handle))
 
     def _handle_stored(self, app: App, event: AuditEvent) -> None:
-        """Count and notify an event that the leader has read, whichever process wrote it. Dry runs are ignored."""
+        """Count an event that the leader has read, whichever process wrote it. Dry runs are ignored."""
         if not event.dry_run:
             self._once.handle(event)
         if may_close_failures(event):
             # `simian gameday` revises outcomes and `simian analyse` writes failures off, but neither writes Events.
-            notify_all(event, [*app.event_writers, partial(self.notifications.handle_updates, app.context.ledger)])
+            notify_all(event, app.event_writers)
+
+    def _notify(self, event: AuditEvent) -> None:
+        (self._dispatcher or self.notifications).handle(event)
 
     def _log_own(self, event: AuditEvent) -> None:
         if event.phase not in HALTS:
@@ -176,11 +183,33 @@ class Monitoring:
                 self.url = closing.enter_context(self._serving(listening, status))
             closing.callback(reader.close)
             reader.start()
+            closing.enter_context(self._dispatching(app))
             if folder := os.environ.get("SIMIAN_HEALTH_DIR"):
                 writer = PeriodicTask(HealthFiles(Path(folder), status, self.clock), self.clock, HEALTH_FILE_INTERVAL)
                 closing.callback(writer.stop)
                 writer.start()
             yield
+
+    @contextmanager
+    def _dispatching(self, app: App) -> Iterator[None]:
+        """Deliver notifications from the ledger while the ``with`` block runs."""
+        context = app.context
+
+        def is_responsible() -> bool:
+            # If the lease is unreachable, there may be no leader, and that is just when faults get stuck.
+            return context.lease.seconds_left() > 0 or bool(context.lease.error)
+
+        positions = Positions(context.ledger, context.event_factory)
+        self._dispatcher = dispatcher.Dispatcher(self.notifications, positions, is_responsible, context.clock.now())
+        self.metrics.notice_delay = self._dispatcher.delay
+        task = PeriodicTask(self._dispatcher, self.clock, dispatcher.INTERVAL)
+        task.start()
+        try:
+            yield
+        finally:
+            task.stop()
+            self._dispatcher.close()
+            self._dispatcher = None
 
     def _serving(self, listening: socket.socket, status: AgentStatus) -> AbstractContextManager[str]:
         from simian_army.agent.web.monitoring import Routes, serving_monitoring

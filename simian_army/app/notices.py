@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+from collections import Counter
 from collections.abc import Callable, Iterator, Mapping, Sequence
 from contextlib import contextmanager
 from functools import partial
@@ -13,9 +14,10 @@ from simian_army.core.plugins.protocols import Checked, Notice, Notifier
 from simian_army.core.util.clock import Clock
 from simian_army.core.util.errors import ConfigError, Mistake, PluginError
 from simian_army.core.util.log import secret_masker, warn
-from simian_army.core.util.values import Value
+from simian_army.core.util.values import Value, replace
 from simian_army.monitoring.ledger_reader import LedgerReader
 from simian_army.monitoring.notifications.channel import Channel, Notifications, Subscription
+from simian_army.monitoring.notifications.delivery import Divisible
 
 if TYPE_CHECKING:
     from simian_army.app.context import Context
@@ -34,13 +36,30 @@ def subscriptions_of(loaded: LoadedConfig, count: Callable[[str], None], clock: 
     ``count`` is called with the result of each notification: "sent", "retried", "failed" or "dropped".
     """
     subscriptions = []
+    ranks = Counter[str]()
     for section in loaded.settings.notices:
         notifier = _load_notifier(section.use, section.with_)
         mask = secret_masker(section.with_)
         timeout = section.timeout.total_seconds()
         channel = Channel(section.use, notifier, clock, count, mask, timeout)
-        subscriptions.append(Subscription(channel, section.events, section.owners, section.is_by_workload))
+        # `with` is not part of the name, so that repairing a token or a URL keeps the backlog.
+        name = f"{section.use}({','.join(sorted(set(section.owners)))})"
+        ranks[name] += 1
+        recipient = f"{name}/{ranks[name]}"
+        subscriptions.append(Subscription(channel, section.events, section.owners, section.is_by_workload, recipient))
     return subscriptions
+
+
+def notifications_of(loaded: LoadedConfig, subscriptions: Sequence[Subscription]) -> Notifications:
+    """Return the sender for these subscriptions, with a queue for each destination of each notifier."""
+    divided = []
+    for subscription in subscriptions:
+        shared = subscription.channel
+        notifiers = shared.notifier.destinations() if isinstance(shared.notifier, Divisible) else [shared.notifier]
+        for number, notifier in enumerate(notifiers, 1):
+            channel = Channel(shared.name, notifier, shared.clock, shared.count, shared.mask, shared.timeout)
+            divided.append(replace(subscription, channel=channel, recipient=f"{subscription.recipient}.{number}"))
+    return Notifications(loaded.settings.fleet, divided)
 
 
 def check_notifiers(loaded: LoadedConfig, subscriptions: Sequence[Subscription]) -> None:
@@ -65,7 +84,7 @@ def sending_notices(context: Context) -> Iterator[None]:
     clock = context.clock
     # the notifiers' own validation takes a second, so leave it to the agent and to failed notifications
     subscriptions = subscriptions_of(loaded, lambda _result: None, clock)
-    notifications = Notifications(loaded.settings.fleet, subscriptions)
+    notifications = notifications_of(loaded, subscriptions)
     listeners: list[Listener] = [notifications.handle, partial(notifications.handle_updates, context.ledger)]
     handle = partial(notify_all, listeners=listeners)
     reader = LedgerReader(context.ledger, clock, on_attempts=lambda _: None, on_event=handle, is_leader=lambda: True)

@@ -271,6 +271,8 @@ def _routine_noun(event: AuditEvent) -> str:
         return "conformity finding"
     if event.phase is Phase.REQUESTED and RequestData.of(event).verb == ACKNOWLEDGE:
         return "acknowledgement"
+    if event.phase is Phase.NOTIFIED:
+        return "delivery record"
     is_response = event.phase is Phase.CLOSED and not event.target and EventData.of(event).request
     return "response" if is_response else ""
 
@@ -424,6 +426,7 @@ def _text(event: AuditEvent) -> str:
         Phase.APPROVED: describe_author,
         Phase.GAMEDAY: event_text,
         Phase.CONFIGURED: _configuration_text,
+        Phase.NOTIFIED: lambda _: "recorded which notifications have been delivered",
         Phase.CLOSED: _end_text if event.target else _answer_text,
         Phase.JUDGED: _result_text,
         Phase.TESTED: _tests_text,

@@ -47,6 +47,7 @@ NEVER_OF_A_FAULT = frozenset(
         Phase.CONFIGURED,
         Phase.ROTATED,
         Phase.COMPARED,
+        Phase.NOTIFIED,
     }
 )
 """The ledger event types (phases), such as HALTED, that are never about a particular fault.
@@ -91,6 +92,7 @@ class Metrics:
     finding_counts: FindingCounts = field(default_factory=FindingCounts)
     agent_status: AgentStatus | None = None
     coverage: Callable[[], CoverageCounts | None] = lambda: None
+    notice_delay: Callable[[], float] = lambda: 0.0
     registry: CollectorRegistry = field(default_factory=lambda: CollectorRegistry(auto_describe=False))
     _fault_label: BoundedLabel = field(default_factory=BoundedLabel)
     _monkey_label: BoundedLabel = field(default_factory=BoundedLabel)
@@ -218,6 +220,9 @@ class Metrics:
             "1 for each workload or other target that is blocked until its failure is analysed",
             BlockLabels._fields,
             [(labels, 1) for labels in set(self.open_counts.awaiting_analysis())],
+        )
+        yield GaugeMetricFamily(
+            "simian_notice_delay_seconds", "Age of the oldest notification that is being retried", self.notice_delay()
         )
         if self.agent_status:
             yield from _read_agent_status(self.agent_status, self._monkey_label)

@@ -79,8 +79,9 @@ class ProbeServer(Value):
     - ``sign``: signs each request.
     - ``login``: a name for the credentials, so that clients with different ones do not share cached responses.
     - ``settings``: the configuration keys for authentication and for the CA bundle, which error messages refer to.
+    - ``uses_proxy``: honour the proxy environment variables, which are otherwise ignored.
 
-    Proxy environment variables are ignored. Error messages contain no secrets, and do not name the server.
+    Error messages contain no secrets, and do not name the server.
     """
 
     url: str
@@ -92,6 +93,7 @@ class ProbeServer(Value):
     login: str = ""
     limit: int = LIMIT
     settings: tuple[str, str] = ("bearer, headers, sigv4", "ca")
+    uses_proxy: bool = False
 
     __repr__ = object.__repr__  # the default repr would reveal secrets
 
@@ -159,11 +161,12 @@ class ProbeServer(Value):
         return {"Connection": "close", **signed, **signature}
 
     def _exchange(self, method: str, target: str, form: bytes | None, content_type: str = FORM) -> ProbeResponse:
-        from simian_army.core.util.http_client import HttpClient, HttpError
+        from simian_army.core.util.http_client import HttpClient, HttpError, proxy_for
 
         headers = self._headers(method, target, form, content_type)
         try:
-            with closing(HttpClient(self.url, ca=self.ca)) as client:
+            proxy = proxy_for(urlsplit(self.url)) if self.uses_proxy else ""
+            with closing(HttpClient(self.url, ca=self.ca, proxy=proxy)) as client:
                 response = client.request(method, target, form, headers, timeout=self.timeout, limit=self.limit)
             redirect_url = response.headers.get("Location", "") if 300 <= response.status < 400 else ""
             location = self.said(urlsplit(redirect_url).netloc.rpartition("@")[2])
@@ -174,7 +177,7 @@ class ProbeServer(Value):
             }
             raise PlatformError(explained.get(error.code) or self.said(f"no complete response: {error}")) from error
         except OSError as error:
-            unread = f"the certificates in {self.ca} (set by `ca`) cannot be read"
+            unread = f"the certificates in {self.ca} (set by `{self.settings[1]}`) cannot be read"
             raise PlatformError(f"{unread}: {error.strerror or error}") from error
         except ValueError as error:
             raise PlatformError(self.said(f"no complete response: {error}")) from error

@@ -7,13 +7,17 @@ from urllib.request import urlopen
 
 import pytest
 
+from simian_army.core.events.event import EventFactory
 from simian_army.core.plugins.protocols import Notice
 from simian_army.core.util.errors import PlatformError
 from simian_army.core.util.http_client import HttpClient, HttpError
 from simian_army.core.util.threads import in_background
 from simian_army.core.util.tls import patch_context_factory
 from simian_army.monitoring.notifications.apprise import AppriseNotifier
+from simian_army.monitoring.notifications.message import trial_notice
+from simian_army.monitoring.notifications.webhook import WebhookNotifier
 from simian_army.platforms.aws.signing import RequestSigner
+from simian_army.testing import FakeClock
 from tests.platforms.aws.stub import HOME, answer, caller
 from tests.platforms.aws.world import connected
 from tests.platforms.kubernetes.proxies import tls_of
@@ -116,6 +120,15 @@ def test_aws_requests(tls, intermediate, sibling, monkeypatch):
         monkeypatch.setenv("AWS_CA_BUNDLE", str(sibling.file))
         with connected(server.url, embedded=False) as aws, pytest.raises(PlatformError, match="certificate"):
             aws.identities()
+
+
+def test_webhook_trusts_the_same_ca_as_apprise_unless_it_has_its_own(tls, intermediate, sibling, monkeypatch):
+    notice = trial_notice("shop-eu", EventFactory(FakeClock(), "ann@laptop"))
+    with serving(lambda _: Reply(200), tls) as server:
+        monkeypatch.setenv("REQUESTS_CA_BUNDLE", str(intermediate.file))
+        WebhookNotifier(server.url).send(notice)
+        with pytest.raises(PlatformError, match="not trusted"):
+            WebhookNotifier(server.url, ca=str(sibling.file)).send(notice)
 
 
 @pytest.mark.slow

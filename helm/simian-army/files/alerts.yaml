@@ -35,7 +35,7 @@ groups:
           runbook: docs/guides/monitoring.md#health
       - alert: SimianNoticesLost
         expr: >-
-          increase(simian_notices_total{result=~"failed|dropped"}[1h])
+          (increase(simian_notices_total{result=~"failed|dropped"}[1h]) > 0 or simian_notice_delay_seconds > 60)
           * on (job, instance) group_left (fleet) simian_build_info{fleet=~".+"} > 0
         labels: {severity: warning}
         annotations:

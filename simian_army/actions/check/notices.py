@@ -38,9 +38,9 @@ def check_notices(context: Context, *, send: bool) -> Iterator[Evidence]:
             continue
         yield Evidence(holds=True, detail=f"{name}: {subscription.channel.name} subscribes to {_events(subscription)}")
         if send:
-            problem = subscription.channel.send_once(trial_notice(loaded.settings.fleet, context.event_factory))
-            result = f"the test message was not sent: {problem}" if problem else "a test message was sent"
-            yield Evidence(holds=not problem, detail=f"{name}: {result}")
+            failure = subscription.channel.send_once(trial_notice(loaded.settings.fleet, context.event_factory))
+            result = f"the test message was not sent: {failure.reason}" if failure else "a test message was sent"
+            yield Evidence(holds=not failure, detail=f"{name}: {result}")
     if not _tells_of_faults(subscriptions):
         detail = "notices: no notification is sent when a fault starts; add `injected` to a notifier's `on` list"
         yield Evidence(holds=True, detail=detail, facts={NOTE: True})

@@ -60,6 +60,7 @@ class Phase(StrEnum):
     CONFIGURED = "configured"  # a configuration was loaded or rejected by a process that can become the leader
     ROTATED = "rotated"  # the fleet key was changed; this is the first event with the new key
     COMPARED = "compared"  # the judge compared two releases, or a release was marked good
+    NOTIFIED = "notified"  # how far each recipient's notifications have been delivered
 
 
 ENDS = frozenset({Phase.REVERTED, Phase.FAILED, Phase.UNKNOWN, Phase.CLOSED, Phase.DENIED})

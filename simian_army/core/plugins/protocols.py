@@ -466,11 +466,11 @@ FIXED = "fixed"
 class Notifier(Protocol):
     """Sends notifications. Its constructor receives the arguments under ``with`` in the configuration.
 
-    Each notifier is called from its own thread, one call at a time.
+    Each notifier is called from a background thread, one call at a time. It may get a notification twice.
     """
 
     def send(self, notice: Notice) -> None:
-        """Send the notification. Any exception counts as a failed delivery, which is retried a few times."""
+        """Send the notification. Any exception counts as a failed delivery, which is retried."""
         ...
 
 

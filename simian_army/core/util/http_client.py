@@ -3,8 +3,8 @@
 - **Deadline.** ``timeout`` covers the whole exchange, however slow the server is. Only the DNS lookup, which
   Python cannot interrupt, is not covered.
 - **Size.** A body that exceeds ``limit``, or ends early, is an error.
-- **Proxies.** A request goes directly to the configured server. Only ``download`` honours ``HTTPS_PROXY``,
-  ``HTTP_PROXY`` and ``NO_PROXY``, because published documents are usually outside the cluster.
+- **Proxies.** A request goes directly to the configured server. Only ``download`` and the webhook honour
+  ``HTTPS_PROXY``, ``HTTP_PROXY`` and ``NO_PROXY``, because their servers are usually outside the cluster.
 - **Redirects.** Redirects are not followed, because the response would come from a server that is not configured.
   Only ``download`` follows them; it drops the credentials, and never goes from HTTPS to HTTP.
 
@@ -142,9 +142,8 @@ def download(url: str, accept: str, *, timeout: float, limit: int) -> HttpRespon
     parts = split_url(url)
     login = _basic_auth("Authorization", parts)
     for _ in range(MAX_REDIRECTS + 1):
-        proxy = "" if proxy_bypass(_host(parts)) else getproxies().get(parts.scheme, "")
         target = (parts.path or "/") + (f"?{parts.query}" if parts.query else "")
-        with closing(HttpClient(parts.geturl(), proxy=proxy)) as client:
+        with closing(HttpClient(parts.geturl(), proxy=proxy_for(parts))) as client:
             headers = {"Accept": accept, **login}
             left = max(deadline - _CLOCK.monotonic(), 0.001)
             response = client.request("GET", target, None, headers, timeout=left, limit=limit)
@@ -157,6 +156,11 @@ def download(url: str, accept: str, *, timeout: float, limit: int) -> HttpRespon
         if parts.scheme not in DEFAULT_PORTS or (before, parts.scheme) == ("https", "http"):
             raise ValueError(f"the server redirected from {before} to {parts.scheme}, which is not allowed")
     raise ValueError(f"the server redirected more than {MAX_REDIRECTS} times")
+
+
+def proxy_for(parts: SplitResult) -> str:
+    """Return the proxy that the environment sets for a URL; empty if there is none."""
+    return "" if proxy_bypass(_host(parts)) else getproxies().get(parts.scheme, "")
 
 
 def _pool_manager(proxy: str, **options: Any) -> urllib3.PoolManager:
@@ -184,6 +188,8 @@ def _basic_auth(header: str, parts: SplitResult) -> dict[str, str]:
 @lru_cache(maxsize=32)
 def _tls_context(ca: str, changed: int) -> ssl.SSLContext:
     del changed  # part of the cache key: a changed file is read again
+    if ca and Path(ca).is_dir():
+        return set_verify_flags(ssl.create_default_context(capath=ca))
     return set_verify_flags(ssl.create_default_context(cafile=ca or None))
 
 

@@ -6,13 +6,15 @@ import logging
 import re
 import ssl
 from collections.abc import Sequence
+from functools import cached_property
 from typing import Any
 
-from simian_army.core.plugins.protocols import FIXED, Notice
+from simian_army.core.plugins.protocols import FIXED, Notice, Notifier
 from simian_army.core.util.errors import PlatformError
 from simian_army.core.util.text import one_line
 from simian_army.core.util.tls import patch_context_factory
 from simian_army.core.util.values import replace
+from simian_army.monitoring.notifications.delivery import REJECTIONS, Rejected
 
 _URL = re.compile(r"[a-zA-Z][a-zA-Z0-9+.-]{0,30}://\S+")
 _TITLE_MARKUP = 4  # the most characters that Apprise adds when it puts the title into a plain or Markdown body
@@ -28,12 +30,17 @@ PAGERS = frozenset(
 Most would open a new incident for it. Others would resolve one by the URL's key, which all our notifications share.
 """
 
+_STATUS = re.compile(r"\berror=(\d{3})\b")
+"""Apprise reports a response's status only in its log. If that wording changes, rejected messages are just retried."""
+
+_ALERT_MANAGERS = frozenset({"jira", "opsgenie"})
+"""The modules that send nothing, and report success, if their action is not ``new`` and no earlier alert matches."""
+
 
 class AppriseNotifier:
     """Sends each notification to all ``urls``, such as ``slack://...``, ``mailto://...`` or ``json://...``.
 
-    A retried notification is sent only to the URLs that failed earlier. Redirects are not followed. URLs
-    contain secrets, so error messages identify a URL only by its position in the list.
+    Redirects are not followed. URLs contain secrets, so error messages identify a URL only by its position in the list.
 
     Args:
         urls: the destinations for notifications, in Apprise's URL format.
@@ -52,48 +59,81 @@ class AppriseNotifier:
         for number, url in enumerate(urls):
             if not _URL.fullmatch(url):
                 raise ValueError(f"urls[{number}] is not a valid URL (value redacted); use a URL such as slack://...")
-        self._urls = tuple(urls)
-        self._loaded_services: list[Any] | None = None
-        self._last_notice: Notice | None = None
-        self._accepted: set[int] = set()
+        self._destinations = [_Destination(f"urls[{number}]", url) for number, url in enumerate(urls)]
 
     def __repr__(self) -> str:
-        return f"AppriseNotifier({len(self._urls)} urls)"
+        return f"AppriseNotifier({len(self._destinations)} urls)"
+
+    def destinations(self) -> Sequence[Notifier]:
+        """Return a notifier for each URL."""
+        return self._destinations
 
     def wrong(self) -> list[tuple[str, str, str]]:
         """Return the configuration key, the problem and a suggested fix for each URL that Apprise cannot parse."""
-        problem = "the URL (redacted) is incomplete or refers to an unknown service"
-        unknown = (number for number, service in enumerate(self._services()) if service is None)
-        return [(f"urls[{number}]", problem, _how_to_write(self._urls[number])) for number in unknown]
+        return [problem for destination in self._destinations for problem in destination.wrong()]
 
     def send(self, notice: Notice) -> None:
-        """Send a notification to all URLs.
+        """Send a notification to all URLs that accept it.
 
         Raises:
             PlatformError: delivery to some URLs failed. The message identifies them by their position in the list.
         """
-        if notice is not self._last_notice:
-            self._last_notice = notice
-            self._accepted = set()
-        services = self._services()
-        for number, service in enumerate(services):
-            if number not in self._accepted and service is not None and _send(service, notice):
-                self._accepted.add(number)
-        failed = [f"urls[{number}]" for number in range(len(services)) if number not in self._accepted]
-        if failed:
-            raise PlatformError(
-                f"delivery to {', '.join(failed)} failed: check that the URL is correct and the service is reachable"
-            )
+        errors = []
+        for destination in self._destinations:
+            try:
+                if destination.accepts(notice):
+                    destination.send(notice)
+            except PlatformError as error:
+                errors.append(str(error))
+        if errors:
+            raise PlatformError("; ".join(errors))
 
-    def _services(self) -> list[Any]:
-        """Return an Apprise object for each URL, or None for a URL that Apprise cannot parse."""
-        if self._loaded_services is None:
-            self._loaded_services = [_load_service(url) for url in self._urls]
-        return self._loaded_services
+
+class _Destination:
+    """One URL, with its configuration ``key``."""
+
+    def __init__(self, key: str, url: str) -> None:
+        self._key = key
+        self._url = url
+
+    @cached_property
+    def _service(self) -> Any:
+        """The Apprise object, or None if Apprise cannot parse the URL."""
+        return _load_service(self._url)
+
+    def wrong(self) -> list[tuple[str, str, str]]:
+        problem = "the URL (redacted) is incomplete or refers to an unknown service"
+        return [(self._key, problem, _how_to_write(self._url))] if self._service is None else []
+
+    def accepts(self, notice: Notice) -> bool:
+        if notice.facts.get("phase") != FIXED or self._service is None:
+            return True
+        return _module_of(self._service[0]) not in PAGERS
+
+    def send(self, notice: Notice) -> None:
+        """Send a notification. If that fails and the text exceeds the service's limit, send a shorter one."""
+        failed = f"delivery to {self._key} failed"
+        if self._service is None:
+            raise PlatformError(f"{failed}: the URL is incomplete or refers to an unknown service")
+        (plugin,) = self._service
+        if _module_of(plugin) in _ALERT_MANAGERS and (action := _action_for(plugin, notice)) != "new":
+            raise Rejected(f"{failed}: its action `{action}` needs an existing alert; add `action=new` to the URL")
+
+        result = _notify(self._service, notice)
+        # The declared limit is tried second, because some services, such as Teams, accept far more.
+        if not result and (shorter := _shorten(notice, plugin.body_maxlen)) != notice:
+            result = _notify(self._service, shorter)
+        if result:
+            return
+        statuses = [int(status) for entry in result.logs() for status in _STATUS.findall(entry.message)]
+        if statuses and REJECTIONS.issuperset(statuses):
+            raise Rejected(f"{failed}: the service rejected the message with status {statuses[0]}")
+        status = f" with status {statuses[0]}" if statuses else ""
+        raise PlatformError(f"{failed}{status}: check that the URL is correct and the service is reachable")
 
 
 def _load_service(url: str) -> Any:
-    from apprise import Apprise, AppriseAsset
+    from apprise import Apprise, AppriseAsset, NotifyType
     from apprise.common import PersistentStoreMode
     from urllib3 import connection
 
@@ -109,7 +149,23 @@ def _load_service(url: str) -> Any:
     asset.http_redirects = False
     asset.async_mode = False
     service = Apprise(asset=asset)
-    return service if service.add(url) and len(service) == 1 else None
+    if not service.add(url) or len(service) != 1:
+        return None
+    plugin: Any = service[0]
+    plugin.logger = logging.Logger("apprise")  # noqa: LOG001 - without a parent, so that only the result has its records
+    plugin.logger.addHandler(logging.NullHandler())
+    if _module_of(plugin) in _ALERT_MANAGERS and plugin.mapping[NotifyType.INFO] == "note":
+        plugin.mapping[NotifyType.INFO] = "new"
+    return service
+
+
+def _module_of(plugin: Any) -> str:
+    return type(plugin).__module__.rpartition(".")[2]
+
+
+def _action_for(plugin: Any, notice: Notice) -> str:
+    """Return what Opsgenie or Jira would do with a notification, such as ``new`` or ``note``."""
+    return str(plugin.mapping[_type_of(notice)] if plugin.action == "map" else plugin.action)
 
 
 def _how_to_write(url: str) -> str:
@@ -118,18 +174,6 @@ def _how_to_write(url: str) -> str:
     if webhook_scheme := {"http": "json", "https": "jsons"}.get(scheme):
         return f"to post JSON to a webhook, replace {scheme}:// with {webhook_scheme}://"
     return "see the Apprise documentation for the URL format"
-
-
-def _send(service: Any, notice: Notice) -> bool:
-    """Send a notification to one URL. If that fails and the text exceeds the service's limit, send a shorter one."""
-    (plugin,) = service
-    if notice.facts.get("phase") == FIXED and type(plugin).__module__.rpartition(".")[2] in PAGERS:
-        return True
-    if _notify(service, notice):
-        return True
-    # The declared limit is tried second, because some services, such as Teams, accept far more.
-    shorter = _shorten(notice, plugin.body_maxlen)
-    return shorter != notice and _notify(service, shorter)
 
 
 def _shorten(notice: Notice, limit: int) -> Notice:
@@ -147,12 +191,23 @@ def _shorten(notice: Notice, limit: int) -> Notice:
     return replace(notice, title=title, body="\n".join(line for line in dict.fromkeys(lines) if line in kept))
 
 
-def _notify(service: Any, notice: Notice) -> bool:
-    from apprise import NotifyFormat, NotifyType
+def _type_of(notice: Notice) -> Any:
+    from apprise import NotifyType
 
-    types = {"error": NotifyType.FAILURE, "warning": NotifyType.WARNING}
-    notify_type = types.get(notice.severity, NotifyType.INFO)
+    return {"error": NotifyType.FAILURE, "warning": NotifyType.WARNING}.get(notice.severity, NotifyType.INFO)
+
+
+def _notify(service: Any, notice: Notice) -> Any:
+    """Send a notification, and return Apprise's result, which is true on success."""
+    from apprise import NotifyFormat
+
     # The text has no markup but its code spans. Converting it to Markdown would put backslashes into the commands.
     is_markdown = service[0].resolve_format(NotifyFormat.TEXT) == NotifyFormat.MARKDOWN
     text_format = NotifyFormat.MARKDOWN if is_markdown else NotifyFormat.TEXT
-    return bool(service.notify(body=notice.body, title=notice.title, notify_type=notify_type, body_format=text_format))
+    return service.notify(
+        body=notice.body,
+        title=notice.title,
+        notify_type=_type_of(notice),
+        body_format=text_format,
+        log_level=logging.WARNING,
+    )

@@ -1,7 +1,11 @@
-"""Deliver notifications in background threads, so that the agent never waits for a notifier."""
+"""Deliver notifications in background threads, so that the agent never waits for a notifier.
+
+The queues here are in memory. An agent uses them only for what it cannot deliver from the ledger (``dispatcher.py``).
+"""
 
 from __future__ import annotations
 
+import math
 import threading
 from collections import deque
 from collections.abc import Callable, Iterable, Iterator, Sequence
@@ -15,6 +19,7 @@ from simian_army.core.events.event import AuditEvent, Phase, owners_by_workload
 from simian_army.core.events.payloads.base import EventData
 from simian_army.core.events.payloads.faults import EndData, IntentData
 from simian_army.core.events.payloads.results import OutcomeData
+from simian_army.core.events.payloads.runs import AnnouncementData
 from simian_army.core.events.request_notes import is_request_note
 from simian_army.core.events.severity import continuing_outages, is_bad_outcome, reports_preemption
 from simian_army.core.plugins.protocols import FIXED, Notice, Notifier
@@ -23,6 +28,7 @@ from simian_army.core.util.log import warn
 from simian_army.core.util.patterns import is_any_of
 from simian_army.core.util.values import Value, replace
 from simian_army.ledger.ledger import SqlLedger
+from simian_army.monitoring.notifications.delivery import Rejected, Selective
 from simian_army.monitoring.notifications.message import (
     caller_notice,
     notice_of,
@@ -51,12 +57,19 @@ class Subscription(Value):
 
     ``phases`` are the event types to send, such as INJECTED. ``owners`` is an optional list of patterns that limits
     notifications to targets with a matching owner. ``is_by_workload``: each failed workload gets its own notification.
+    ``recipient`` is the name under which the ledger stores how far its notifications have been delivered.
     """
 
     channel: Channel
     phases: frozenset[str]
     owners: tuple[str, ...] = ()
     is_by_workload: bool = False
+    recipient: str = ""
+
+    @property
+    def gets_updates(self) -> bool:
+        """True if the notifier may be told that a failure is closed or still open."""
+        return bool(self.owners) or self.is_by_workload or FIXED in self.phases
 
     def includes(self, event: AuditEvent) -> bool:
         """Return True if the notifier subscribes to this event."""
@@ -74,8 +87,7 @@ class Subscription(Value):
 
     def update_for(self, update: FailureUpdate, fleet: str) -> Notice | None:
         """Return the notification that a failure is closed or still open; None if this notifier does not get it."""
-        is_for_owners = bool(self.owners) or self.is_by_workload or FIXED in self.phases
-        if not (is_for_owners and self.hears(update.name, update.owners)):
+        if not (self.gets_updates and self.hears(update.name, update.owners)):
             return None
         return update_notice(update, fleet, update.owners)
 
@@ -141,18 +153,20 @@ class Notifications(Value):
 
     def handle(self, event: AuditEvent) -> None:
         """Queue the notifications for one event without blocking."""
-        is_uneventful = is_clean_outcome(event) and not (reports_preemption(event) or continuing_outages(event))
-        was_sent = event.phase is Phase.ANNOUNCED  # by `tell`
-        if is_uneventful or was_sent or is_request_note(event):
+        for subscription, notice in self.compose(event):
+            subscription.channel.put(notice)
+
+    def compose(self, event: AuditEvent) -> Iterator[tuple[Subscription, Notice]]:
+        """Yield an event's notifications with their subscriptions."""
+        news = as_news(event)
+        if news is None:
             return
-        if is_analysis(event):
-            event = replace(event, phase=Phase.ANALYSED)
-        if event.phase is Phase.INTENDED and not IntentData.of(event).is_restart:
-            self._runs_of_faults.append(event.run)
-        has_other_faults = event.phase is Phase.JUDGED and self._runs_of_faults.copy().count(event.run) > 1
+        if is_new_fault(news):
+            self._runs_of_faults.append(news.run)
+        has_other_faults = news.phase is Phase.JUDGED and self._runs_of_faults.copy().count(news.run) > 1
         for subscription in self.subscriptions:
-            for notice in subscription.notices_for(event, self.fleet, has_other_faults=has_other_faults):
-                subscription.channel.put(notice)
+            for notice in subscription.notices_for(news, self.fleet, has_other_faults=has_other_faults):
+                yield subscription, notice
 
     def handle_updates(self, ledger: SqlLedger, event: AuditEvent) -> None:
         """Queue the notifications for the failures that an event has closed or left open. This may read the ledger."""
@@ -166,15 +180,16 @@ class Notifications(Value):
         return any(subscription.hears(phase, owners) for subscription in self.subscriptions)
 
     def tell(self, event: AuditEvent) -> str:
-        """Send an event's notifications, and wait until they are delivered.
+        """Send an announcement, and wait until it is delivered. No attempt is made after its run's start time.
 
         Return an empty string on success, or else the reason why delivery failed.
         """
         notice = notice_of(event, self.fleet)
         channels = [subscription.channel for subscription in self.subscriptions if subscription.includes(event)]
+        seconds_left = (AnnouncementData.of(event).at - event.at).total_seconds()
         results = SimpleQueue[str]()
         for channel in channels:
-            channel.put(notice, results.put)
+            channel.put(notice, results.put, seconds_left)
         errors = [results.get() for _ in channels]  # needs no timeout: each channel enforces its own
         return next(filter(None, errors), "" if channels else "no notification channel is configured for this event")
 
@@ -182,6 +197,20 @@ class Notifications(Value):
         """Flush and stop each notifier's queue, waiting up to ``grace`` seconds for each."""
         for subscription in self.subscriptions:
             subscription.channel.close(grace)
+
+
+def as_news(event: AuditEvent) -> AuditEvent | None:
+    """Return an event with the phase under which notifiers get it; None if no notifier does."""
+    is_uneventful = is_clean_outcome(event) and not (reports_preemption(event) or continuing_outages(event))
+    was_sent = event.phase is Phase.ANNOUNCED  # by `tell`
+    if is_uneventful or was_sent or is_request_note(event):
+        return None
+    return replace(event, phase=Phase.ANALYSED) if is_analysis(event) else event
+
+
+def is_new_fault(event: AuditEvent) -> bool:
+    """Return True if the event starts a fault, other than a caller's restart."""
+    return event.phase is Phase.INTENDED and not IntentData.of(event).is_restart
 
 
 def is_clean_outcome(event: AuditEvent) -> bool:
@@ -193,10 +222,21 @@ def is_clean_outcome(event: AuditEvent) -> bool:
 
 
 class QueuedNotice(NamedTuple):
-    """A notification to send. ``done`` is called with the failure reason, or with an empty string on success."""
+    """A notification to send before its monotonic ``deadline``.
+
+    ``done`` is called with the failure reason, or with an empty string on success.
+    """
 
     notice: Notice
     done: Callable[[str], None]
+    deadline: float
+
+
+class SendFailure(NamedTuple):
+    """Why an attempt to send a notification failed, and whether a retry would fail too."""
+
+    reason: str
+    is_permanent: bool = False
 
 
 def _ignore(_error: str) -> None: ...
@@ -224,6 +264,7 @@ class Channel(Struct):
     retry_delays: tuple[float, ...] = RETRY_DELAYS
     _queue: deque[QueuedNotice] = field(default_factory=deque)
     _lock: threading.Lock = field(default_factory=threading.Lock)
+    _one_call: threading.Lock = field(default_factory=threading.Lock)
     _wake: threading.Event = field(default_factory=threading.Event)
     _closing: threading.Event = field(default_factory=threading.Event)
     _hanging_call: threading.Event | None = None  # set when the call returns
@@ -234,18 +275,21 @@ class Channel(Struct):
         self._thread = threading.Thread(target=self._run, name=f"notices {self.name}", daemon=True)
         self._thread.start()
 
-    def put(self, notice: Notice, done: Callable[[str], None] = _ignore) -> None:
-        """Queue a notification without blocking, or drop it if the queue is full.
+    def put(self, notice: Notice, done: Callable[[str], None] = _ignore, within: float = math.inf) -> None:
+        """Queue a notification without blocking. Drop it if the queue is full, or once ``within`` seconds have passed.
 
         ``done`` is called with an empty string once the notification is sent, or else with the reason why it was not.
         """
+        if not self.accepts(notice):
+            done("")
+            return
         with self._lock:
             is_full = len(self._queue) >= MAX_WAITING
             if not is_full:
-                self._queue.append(QueuedNotice(notice, done))
+                self._queue.append(QueuedNotice(notice, done, self.clock.monotonic() + within))
         if is_full:
             self.count("dropped")
-            self._warn("notice dropped", notice, f"the queue is full ({MAX_WAITING} notifications)")
+            self.warn("notice dropped", notice, f"the queue is full ({MAX_WAITING} notifications)")
             done(f"the queue is full ({MAX_WAITING} notifications)")
         self._wake.set()
 
@@ -258,32 +302,51 @@ class Channel(Struct):
         with self._lock:
             unsent = list(self._queue)
             self._queue.clear()
-        for notice, done in unsent:
-            self.count("failed")
-            self._warn("notice not sent", notice, "the agent stopped")
-            done("the agent stopped")
+        for queued in unsent:
+            self.give_up(queued.notice, "the agent stopped")
+            queued.done("the agent stopped")
 
-    def send_once(self, notice: Notice) -> str:
-        """Send a notification now, without retries. Return the failure reason, or an empty string on success."""
+    def accepts(self, notice: Notice) -> bool:
+        """Return False if the notifier withholds this notification on purpose. It then counts as nothing."""
+        return not isinstance(self.notifier, Selective) or self.notifier.accepts(notice)
+
+    def send_once(self, notice: Notice) -> SendFailure | None:
+        """Send a notification now, without retries. Return None on success."""
+        with self._one_call:
+            return self._call_notifier(notice)
+
+    def give_up(self, notice: Notice, reason: str) -> None:
+        """Count and log a notification that will not be attempted again."""
+        self.count("failed")
+        self.warn("notice not sent", notice, reason)
+
+    def warn(self, event: str, notice: Notice, reason: str) -> None:
+        """Log a problem with a notification."""
+        warn(event, notifier=self.name, title=notice.title, why=reason)
+
+    def _call_notifier(self, notice: Notice) -> SendFailure | None:
         if self._hanging_call and not self._hanging_call.is_set():
-            return f"the notifier has been stuck on an earlier notification for more than {self.timeout:g} s"
+            return SendFailure(
+                f"the notifier has been stuck on an earlier notification for more than {self.timeout:g} s"
+            )
         done = threading.Event()
-        errors = list[str]()
+        failures = list[SendFailure]()
 
         def call() -> None:
             try:
                 self.notifier.send(notice)
             except BaseException as error:  # noqa: BLE001 - a plug-in must not end the agent, not even by sys.exit()
-                errors.append(f"{type(error).__name__}: {error}")
+                reason = self.mask(f"{type(error).__name__}: {error}")
+                failures.append(SendFailure(reason, is_permanent=isinstance(error, Rejected)))
             finally:
                 done.set()
 
         # Python cannot interrupt a call, so run it in a daemon thread that can be abandoned after the timeout.
         threading.Thread(target=call, name=f"notice {self.name}", daemon=True).start()
         if self.clock.wait(done, self.timeout):
-            return self.mask(errors[0]) if errors else ""
+            return failures[0] if failures else None
         self._hanging_call = done
-        return f"no response within {self.timeout:g} s"
+        return SendFailure(f"no response within {self.timeout:g} s")
 
     def _run(self) -> None:
         while True:
@@ -292,22 +355,25 @@ class Channel(Struct):
                 with self._lock:
                     queued = self._queue.popleft() if self._queue else None
                 if queued:
-                    queued.done(self._send_with_retries(queued.notice))
+                    queued.done(self._send_with_retries(queued))
             if self._closing.is_set():
                 return
             self.clock.wait(self._wake, IDLE_WAIT)
 
-    def _send_with_retries(self, notice: Notice) -> str:
-        error = self.send_once(notice)
+    def _send_with_retries(self, queued: QueuedNotice) -> str:
+        failure = self._send_in_time(queued)
         for delay in self.retry_delays:
-            if not error or self.clock.wait(self._closing, delay):
+            if not failure or failure.is_permanent or self.clock.wait(self._closing, delay):
                 break
             self.count("retried")
-            error = self.send_once(notice)
-        self.count("failed" if error else "sent")
-        if error:
-            self._warn("notice not sent", notice, error)
-        return error
+            failure = self._send_in_time(queued)
+        if failure:
+            self.give_up(queued.notice, failure.reason)
+            return failure.reason
+        self.count("sent")
+        return ""
 
-    def _warn(self, event: str, notice: Notice, reason: str) -> None:
-        warn(event, notifier=self.name, title=notice.title, why=reason)
+    def _send_in_time(self, queued: QueuedNotice) -> SendFailure | None:
+        if self.clock.monotonic() >= queued.deadline:
+            return SendFailure("it could not be delivered before the run that it announces", is_permanent=True)
+        return self.send_once(queued.notice)

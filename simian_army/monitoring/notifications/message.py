@@ -7,8 +7,12 @@ not render them as markup or links.
 from __future__ import annotations
 
 import re
-from collections.abc import Iterator, Sequence
+from collections.abc import Iterator, Mapping, Sequence
 from contextlib import suppress
+from enum import Enum
+from typing import Any
+
+from msgspec import Struct
 
 from simian_army.core.events.approvals import approval_key, from_event
 from simian_army.core.events.event import AuditEvent, EventFactory, Phase, owners_by_workload, target_name
@@ -28,7 +32,7 @@ from simian_army.core.util.text import join_first, one_line
 from simian_army.core.util.times import format_time
 from simian_army.core.util.values import replace
 from simian_army.results.base.authors import author_of
-from simian_army.results.base.explanation import Advice, Explanation
+from simian_army.results.base.explanation import Explanation
 from simian_army.results.base.phrases import monkey_text
 from simian_army.results.base.result import qualified
 from simian_army.results.explain.outcome_explanations import (
@@ -46,6 +50,7 @@ MAX_VALUE = 300  # the maximum length of one value, such as an error message
 MAX_TITLE = 160
 MAX_DETAILS = 10  # chat services limit a message's length, and the run's report has the rest
 MAX_COMMANDS = 20
+_LONG_FIELDS = ("cause", "text")  # an explanation's cause and its advice may have several sentences
 _COMMAND = re.compile(r"[\w ./:=@,'+-]{1,1000}")
 """Matches a shell command that is safe to include in a notification unescaped, between backticks.
 
@@ -202,21 +207,27 @@ def _label(judged: AuditEvent, kind: str, qualifier: str) -> str:
     return qualified(kind, qualifier) if kind == "passed" else kind
 
 
-def _as_plain_text(explanation: Explanation) -> Explanation:
-    """Neutralise the markup in an explanation's texts, and drop any command that would have to be escaped."""
-    steps = list[Advice]()
-    for advice in explanation.next[:MAX_COMMANDS]:
-        is_safe = _COMMAND.fullmatch(advice.command.replace(config_option(), ""))  # no tenant chooses that path
-        steps.append(Advice(plain(advice.text, 2 * MAX_VALUE), advice.command if is_safe else ""))
-    return replace(
-        explanation,
-        headline=plain(explanation.headline),
-        cause=plain(explanation.cause, 2 * MAX_VALUE),
-        users=plain(explanation.users),
-        notes=tuple(map(plain, explanation.notes[:MAX_DETAILS])),
-        next=tuple(steps),
-        details=tuple(map(plain, explanation.details[:MAX_DETAILS])),
-    )
+def _as_plain_text(value: Any, field: str = "") -> Any:
+    """Neutralise the markup in every text of an explanation, however deeply it is nested.
+
+    A ``command`` must stay pasteable, so it is dropped if it would have to be escaped.
+    """
+    match value:
+        case Enum():
+            return value
+        case str() if field == "command":
+            return value if _COMMAND.fullmatch(value.replace(config_option(), "")) else ""  # no tenant sets that path
+        case str():
+            return plain(value, 2 * MAX_VALUE if field in _LONG_FIELDS else MAX_VALUE)
+        case tuple() | list():
+            items = value[: MAX_COMMANDS if field == "next" else MAX_DETAILS]
+            return tuple(_as_plain_text(item, field) for item in items)
+        case Mapping():
+            return {_as_plain_text(key): _as_plain_text(item, field) for key, item in value.items()}
+        case Struct():
+            fields = {name: _as_plain_text(getattr(value, name), name) for name in value.__struct_fields__}
+            return replace(value, **fields)
+    return value
 
 
 def _title(event: AuditEvent, fleet: str, headline: str, phase: str) -> str:

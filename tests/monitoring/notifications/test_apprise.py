@@ -17,6 +17,7 @@ from simian_army.core.evidence.causes import CauseCode, FailureCause
 from simian_army.core.plugins.protocols import Notice
 from simian_army.core.util.errors import PlatformError
 from simian_army.monitoring.notifications.apprise import PAGERS, AppriseNotifier
+from simian_army.monitoring.notifications.delivery import Rejected
 from simian_army.monitoring.notifications.message import outcome_notice
 from simian_army.results.explain.outcomes import outcome_data
 from simian_army.testing import FakeClock
@@ -56,14 +57,20 @@ def test_an_error_says_nothing_of_the_url(
     assert SECRET not in f"{caught.value!r} {notifier!r} {output.out} {output.err}"
 
 
-def test_a_notice_is_sent_again_only_to_those_that_did_not_accept_it(web_hook: Receiver) -> None:
-    notifier = AppriseNotifier([web_hook.url("one"), web_hook.url("two")])
-    web_hook.answers = [200, 503]
-    with pytest.raises(PlatformError, match=r"urls\[1\]"):
-        notifier.send(NOTICE)
-    notifier.send(NOTICE)
-    notifier.send(Notice("another", "b", "info", {}))
-    assert web_hook.paths == ["/one", "/two", "/two", "/one", "/two"]
+def test_broken_url_does_not_keep_a_notice_from_the_others(web_hook: Receiver) -> None:
+    web_hook.answers = [503, 200]
+    with pytest.raises(PlatformError, match=r"^delivery to urls\[0\] failed with status 503[^;]*$"):
+        AppriseNotifier([web_hook.url("one"), web_hook.url("two")]).send(NOTICE)
+    assert web_hook.paths == ["/one", "/two"]
+
+
+@pytest.mark.parametrize(("status", "is_final"), [(400, True), (401, False), (404, False), (503, False)])
+def test_only_a_rejected_message_is_final(web_hook: Receiver, status: int, *, is_final: bool) -> None:
+    web_hook.answers = [status]
+    (destination,) = AppriseNotifier([web_hook.url()]).destinations()
+    with pytest.raises(PlatformError) as caught:
+        destination.send(NOTICE)
+    assert isinstance(caught.value, Rejected) is is_final
 
 
 def test_a_redirect_and_a_closed_port_are_errors(web_hook: Receiver) -> None:
@@ -98,6 +105,7 @@ def services(monkeypatch: pytest.MonkeyPatch) -> list[Any]:
         posted.append(json.loads(data))
         response = requests.Response()
         response.status_code = 400 if len(posted[-1].get("payload", {}).get("summary", "")) > 1024 else 200
+        response._content = b'{"requestId": "1"}'
         return response
 
     monkeypatch.setattr(requests, "post", post)
@@ -125,8 +133,25 @@ def test_rejected_message_is_retried_within_the_services_limit(services: list[An
 
 
 @pytest.mark.slow
+@pytest.mark.parametrize("url", ["opsgenie://key", "jira://key"])
+def test_informational_message_creates_an_alert(services: list[Any], url: str) -> None:
+    AppriseNotifier([url]).send(Notice("PENDING", "Approve it.", "info", {"phase": "pending"}))
+    assert [alert["message"] for alert in services] == ["PENDING"]
+
+
+@pytest.mark.slow
+@pytest.mark.parametrize("url", ["opsgenie://key/?action=note", "jira://key/?:failure=close"])
+def test_action_that_would_send_nothing_is_an_error(services: list[Any], url: str) -> None:
+    with pytest.raises(Rejected, match="action=new"):
+        AppriseNotifier([url]).send(NOTICE)
+    assert services == []
+
+
+@pytest.mark.slow
 def test_fixed_opens_no_incident(services: list[Any]) -> None:
-    AppriseNotifier(["pagerduty://key@token"]).send(Notice("FIXED", "It is closed.", "info", {"phase": "fixed"}))
+    AppriseNotifier(["pagerduty://key@token", "opsgenie://key", "jira://key"]).send(
+        Notice("FIXED", "It is closed.", "info", {"phase": "fixed"})
+    )
     assert services == []
     assert [name for name in PAGERS if not find_spec(f"apprise.plugins.{name}")] == []
 

@@ -128,6 +128,16 @@ def test_a_close_waits_for_neither_a_notifier_that_hangs_nor_the_next_try(notifi
     assert hanging.counts["failed"] >= 1
 
 
+def test_announcement_is_dropped_once_its_run_has_started(notifier: FakeNotifier) -> None:
+    counted = CountedChannel(notifier, retry_delays=(600.0,))
+    errors = list[str]()
+    counted.channel.put(Notice("too late", "body", "info", {}), errors.append, within=0)
+    counted.wait("failed")
+    counted.close(BUSY)
+    assert notifier.sent == []
+    assert all(errors)
+
+
 def test_by_default_all_tries_end_within_a_minute_and_a_half(notifier: FakeNotifier) -> None:
     channel = Channel("test", notifier, CLOCK, lambda _: None, str)
     assert sum(channel.retry_delays) + (1 + len(channel.retry_delays)) * channel.timeout <= 90

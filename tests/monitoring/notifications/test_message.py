@@ -18,8 +18,10 @@ from simian_army.core.events.payloads.results import OutcomeData
 from simian_army.core.evidence.causes import CauseCode, FailureCause
 from simian_army.core.plugins.protocols import Notice
 from simian_army.core.util.log import secret_masker
+from simian_army.monitoring.notifications import message
 from simian_army.monitoring.notifications.channel import Notifications, Subscription
 from simian_army.monitoring.notifications.message import MARKUP, MAX_TITLE, MAX_VALUE, notice_of, outcome_notice, plain
+from simian_army.results.base.explanation import Advice, Explanation
 from simian_army.results.explain.outcomes import outcome_data
 from tests.results.evidence import WEB, evidence, workload
 
@@ -94,6 +96,19 @@ def test_analysis_names_its_target_if_the_run_has_several_faults(faults: int) ->
     for event in (*[fault_event(Phase.INTENDED)] * faults, fault_event(Phase.JUDGED, **BAD)):
         notifications.handle(event)
     assert ("--target" in notices[0].body) == (faults > 1)
+
+
+def test_new_field_of_an_explanation_is_neutralised(monkeypatch: pytest.MonkeyPatch) -> None:
+    class Extended(Explanation):
+        node: str = "*bold* <b>"
+        steps: tuple[Advice, ...] = (Advice("@here", "kubectl get pods"), Advice("run", "echo `id`"))
+
+    monkeypatch.setattr(message, "explain_outcome", lambda *_, **__: Extended("It failed."))
+    explanation = notice_of(fault_event(Phase.JUDGED, **BAD), "shop-eu").facts["explanation"]
+
+    assert explanation["node"] == plain("*bold* <b>")
+    assert [step["text"] for step in explanation["steps"]] == [plain("@here"), "run"]
+    assert [step["command"] for step in explanation["steps"]] == ["kubectl get pods", ""]
 
 
 def test_a_clean_outcome_needs_no_notice() -> None:

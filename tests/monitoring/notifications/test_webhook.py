@@ -9,10 +9,11 @@ import pytest
 
 from simian_army.core.events.event import EventFactory
 from simian_army.core.util.errors import PlatformError
+from simian_army.monitoring.notifications.delivery import Rejected
 from simian_army.monitoring.notifications.message import trial_notice
 from simian_army.monitoring.notifications.webhook import WebhookNotifier
 from simian_army.testing import FakeClock
-from tests.monitoring.notifications.receiver import Receiver
+from tests.monitoring.notifications.receiver import Receiver, receiver
 
 NOTICE = trial_notice("shop-eu", EventFactory(FakeClock(), "ann@laptop"))
 REFERENCE = Path(__file__).parents[3] / "docs/reference/metrics-and-events.md"
@@ -39,6 +40,27 @@ def test_any_status_but_2xx_is_a_failed_delivery(web_hook: Receiver, status: int
 
     assert SECRET not in f"{caught.value!r} {notifier!r}"
     assert web_hook.paths == [f"/{SECRET}"]
+
+
+@pytest.mark.parametrize(("status", "is_final"), [(400, True), (422, True), (401, False), (404, False), (429, False)])
+def test_only_a_rejected_message_is_final(web_hook: Receiver, status: int, *, is_final: bool) -> None:
+    web_hook.answers = [status]
+    with pytest.raises(PlatformError) as caught:
+        WebhookNotifier(f"http://127.0.0.1:{web_hook.port}/").send(NOTICE)
+    assert isinstance(caught.value, Rejected) is is_final
+
+
+def test_proxy_variables_are_honoured(web_hook: Receiver, monkeypatch: pytest.MonkeyPatch) -> None:
+    url = f"http://127.0.0.1:{web_hook.port}/hooks"
+    with receiver() as proxy:
+        monkeypatch.setenv("http_proxy", f"http://127.0.0.1:{proxy.port}")
+        monkeypatch.setenv("no_proxy", "example.com")
+        WebhookNotifier(url).send(NOTICE)
+        monkeypatch.setenv("no_proxy", "127.0.0.1")
+        WebhookNotifier(url).send(NOTICE)
+
+    assert proxy.paths == [url]
+    assert web_hook.paths == ["/hooks"]
 
 
 @pytest.mark.parametrize("url", ["", f"json://example.com/{SECRET}", f"https:///{SECRET}", f"http://a:b/{SECRET}"])

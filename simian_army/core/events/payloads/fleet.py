@@ -1,11 +1,12 @@
-"""The payloads of requests to the agent, halts, configurations and comparisons."""
+"""The payloads of requests to the agent, halts, configurations, deliveries and comparisons."""
 
 from __future__ import annotations
 
-from collections.abc import Sequence
+from collections.abc import Mapping, Sequence
 
 from simian_army.core.events.payloads.base import EventData
 from simian_army.core.events.payloads.fields import (
+    NO_KEYS,
     Payload,
     coded,
     flag,
@@ -17,6 +18,7 @@ from simian_army.core.events.payloads.fields import (
     seconds_or_none,
     text,
     typed_name,
+    values,
 )
 from simian_army.core.model.entities import Json
 from simian_army.core.model.reasons import Reason
@@ -119,6 +121,12 @@ class RotationData(EventData):
     detail: str = text("detail")
     old_key: str = text("old_key_id")
     new_key: str = text("new_key_id")
+
+
+class DeliveryData(EventData):
+    """The payload of a NOTIFIED event: for each recipient, the last ledger row that it no longer needs."""
+
+    positions: Mapping[str, int] = values("positions", dict[str, int], NO_KEYS)
 
 
 class ComparisonData(EventData):
