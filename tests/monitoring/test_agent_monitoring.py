@@ -151,6 +151,7 @@ def test_a_fault_and_a_halt_are_seen_from_outside(shop: Shop, web_hook: Receiver
         agent.wait_for("simian_revert_seconds_count", 1)
         agent.wait_for("simian_open_faults", 0, fault="node-cordon")
         agent.wait_for("simian_notices_total", 1, result="sent")
+        until("the halt to be logged", lambda: Phase.HALTED in [event.phase for event in agent.logged], 60)
         assert agent.series() == counters, "all began with 0"
         assert [event.data["reason"] for event in agent.logged if event.phase is Phase.HALTED] == ["incident 7"]
         for path in ("/metrics", "/healthz", "/readyz", "/nowhere"):

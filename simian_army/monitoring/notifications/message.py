@@ -213,11 +213,9 @@ def _as_plain_text(value: Any, field: str = "") -> Any:
     A ``command`` must stay pasteable, so it is dropped if it would have to be escaped.
     """
     match value:
-        case Enum():
-            return value
         case str() if field == "command":
             return value if _COMMAND.fullmatch(value.replace(config_option(), "")) else ""  # no tenant sets that path
-        case str():
+        case str() if not isinstance(value, Enum):
             return plain(value, 2 * MAX_VALUE if field in _LONG_FIELDS else MAX_VALUE)
         case tuple() | list():
             items = value[: MAX_COMMANDS if field == "next" else MAX_DETAILS]

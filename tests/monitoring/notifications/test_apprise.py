@@ -142,7 +142,7 @@ def test_informational_message_creates_an_alert(services: list[Any], url: str) -
 @pytest.mark.slow
 @pytest.mark.parametrize("url", ["opsgenie://key/?action=note", "jira://key/?:failure=close"])
 def test_action_that_would_send_nothing_is_an_error(services: list[Any], url: str) -> None:
-    with pytest.raises(Rejected, match="action=new"):
+    with pytest.raises(PlatformError, match="action=new"):
         AppriseNotifier([url]).send(NOTICE)
     assert services == []
 
