@@ -19,6 +19,7 @@ from simian_army.cli.coverage_screen import print_coverage
 from simian_army.core.util.clock import SystemClock
 from simian_army.core.util.errors import Forbidden, LedgerError, NoLedger, UsageError
 from simian_army.core.util.text import quoted, suggest_or_list
+from simian_army.core.util.values import Value
 from simian_army.report import coverage as text
 from simian_army.report.dependency_impact import summary
 from simian_army.results.base.result import EXIT_CODES
@@ -31,6 +32,13 @@ from simian_army.terminal.personal import KubeContext, config_paths
 
 HTML = (".html", ".htm")
 MARKDOWN = (".md",)
+
+
+class Minimum(Value):
+    """The percentage of opted-in workloads that must be tested or, if ``is_measured``, measured."""
+
+    percent: float
+    is_measured: bool
 
 
 def coverage(
@@ -54,6 +62,9 @@ def coverage(
             "this value.",
         ),
     ] = None,
+    measured: Annotated[
+        bool, typer.Option("--measured", help="Make --fail-under count only the workloads whose result is measured.")
+    ] = False,
     file: Annotated[
         Path | None, typer.Option("-o", "--output", metavar="FILE", help="Write the table to an .html or .md file.")
     ] = None,
@@ -63,17 +74,16 @@ def coverage(
     as_json: AsJson = False,
 ) -> int:
     """Show each workload's latest test and fault results, and its unresolved weaknesses. Nothing is changed."""
+    minimum = _read_minimum(fail_under, measured=measured)
     if dependency is not None:
         _check_dependency(dependency, file, fail_under)
         return _show_impact(config_paths(as_paths(config), kube_context), dependency, owner, namespace, as_json=as_json)
     if file and file.suffix.lower() not in (*HTML, *MARKDOWN):
         raise UsageError(f"--output {file}: the file name must end in .html or .md; for JSON, use --json")
-    if fail_under is not None and not 0 <= fail_under <= 100:
-        raise UsageError(f"--fail-under {fail_under:g}: the percentage must be between 0 and 100")
     paths = config_paths(as_paths(config), kube_context)
     expand = verbose or bool(owner) or not output.is_terminal()
     if is_several(paths):
-        return _cover_fleets(paths, owner, namespace, fail_under, file, expand=expand, as_json=as_json)
+        return _cover_fleets(paths, owner, namespace, minimum, file, expand=expand, as_json=as_json)
     with output.working("reading workloads and results ..."):
         everything = read_fleet(paths[0])
     check_filters([everything], owner, namespace)
@@ -86,7 +96,17 @@ def coverage(
         output.say(f"Wrote {file}: {found.summary}")
     else:
         _print_with_summary(found, namespace, expand=expand)
-    return exit_code(found, fail_under)
+    return exit_code(found, minimum)
+
+
+def _read_minimum(fail_under: float | None, *, measured: bool) -> Minimum | None:
+    if fail_under is None and measured:
+        raise UsageError("--measured needs a percentage, as in --fail-under 50 --measured")
+    if fail_under is None:
+        return None
+    if not 0 <= fail_under <= 100:
+        raise UsageError(f"--fail-under {fail_under:g}: the percentage must be between 0 and 100")
+    return Minimum(fail_under, measured)
 
 
 def _print_with_summary(found: Coverage, namespace: str | None, *, expand: bool) -> None:
@@ -101,7 +121,7 @@ def _cover_fleets(
     paths: Sequence[Path],
     owner: str | None,
     namespace: str | None,
-    fail_under: float | None,
+    minimum: Minimum | None,
     file: Path | None,
     *,
     expand: bool,
@@ -109,7 +129,7 @@ def _cover_fleets(
 ) -> int:
     """Print each fleet's coverage and the total.
 
-    ``fail_under`` applies to each fleet separately, except for fleets in which no workload matches the filters.
+    The ``minimum`` applies to each fleet separately, except for fleets in which no workload matches the filters.
     """
     read: dict[Path, Coverage] = {}
 
@@ -121,7 +141,7 @@ def _cover_fleets(
         elif not file:
             print_coverage(found, namespace, expand=expand)
         is_filtered_out = bool(owner or namespace) and not found.workloads and not found.gaps
-        return FleetResult(found.summary, 0 if is_filtered_out else exit_code(found, fail_under))
+        return FleetResult(found.summary, 0 if is_filtered_out else exit_code(found, minimum))
 
     code = for_each_fleet(paths, cover, "coverage unknown or too low", as_json=as_json)
     files = config_files(paths)
@@ -218,14 +238,15 @@ def save(fleets: Sequence[Coverage], file: Path) -> None:
     output.save(file, write(fleets))
 
 
-def exit_code(found: Coverage, fail_under: float | None) -> int:
+def exit_code(found: Coverage, minimum: Minimum | None) -> int:
     """Return the exit code for ``--fail-under``: non-zero if coverage is too low or some data could not be read."""
-    if fail_under is None:
+    if minimum is None:
         return 0
-    if (percent := found.totals.percent) < fail_under:
-        output.print_error(
-            f"test coverage of opted-in workloads is {percent:.4g}%, below the required {fail_under:g}% (--fail-under)"
-        )
+
+    percent = found.totals.percent_measured if minimum.is_measured else found.totals.percent
+    if percent < minimum.percent:
+        subject = f"{'measured' if minimum.is_measured else 'test'} coverage of opted-in workloads"
+        output.print_error(f"{subject} is {percent:.4g}%, below the required {minimum.percent:g}% (--fail-under)")
         return EXIT_CODES["failed"]
     if found.gaps:
         output.print_error(f"the coverage check is inconclusive: could not read {found.gaps[0]}")

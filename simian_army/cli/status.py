@@ -2,8 +2,8 @@
 
 from __future__ import annotations
 
-from collections.abc import Iterator, Sequence
-from contextlib import ExitStack, suppress
+from collections.abc import Callable, Iterator, Sequence
+from contextlib import ExitStack, closing, contextmanager, suppress
 from datetime import datetime, timedelta, tzinfo
 from functools import partial
 from pathlib import Path
@@ -16,8 +16,9 @@ from simian_army.actions.cluster_agent import agent_with_other_ledger
 from simian_army.actions.fleet_state import WHEN, FleetState, active_faults, read_gaps, read_summary
 from simian_army.actions.recovered_faults import with_health_check
 from simian_army.agent.config_in_force import Leader, find_leader
+from simian_army.app.cached_read import CachedRead
 from simian_army.app.context import Context, open_context, read_config_for_reading
-from simian_army.app.failing_workloads import FailingWorkloads, read_failing
+from simian_army.app.failing_workloads import PATIENCE, FailingWorkloads, read_failing
 from simian_army.app.halt_sources import open_halts
 from simian_army.app.limits import stage_tracker
 from simian_army.app.platforms import connect
@@ -87,8 +88,9 @@ class _Status(Value):
 
 def _status(file: Path, *, as_json: bool, detail: Literal["none", "screen", "all"]) -> FleetResult:
     """Print the status of one fleet, and return a one-line summary."""
-    with open_context(read_config_for_reading(file)) as opened:
+    with open_context(read_config_for_reading(file)) as opened, ExitStack() as stack:
         context = with_health_check(opened)
+        count = stack.enter_context(_reading_count(context)) if detail != "none" and not as_json else str
         found = _read(context)
         state = found.state
         faults = active_faults(context, state.watchdog)
@@ -98,8 +100,33 @@ def _status(file: Path, *, as_json: bool, detail: Literal["none", "screen", "all
         if as_json:
             output.dump(_as_json(context, found))
         elif detail != "none":
+            output.say(headline(context.loaded.settings.fleet, summary), "bold")
+            output.say(count())
             _print(context, found, summary, faults, verbose=detail == "all")
         return _fleet_result(context.loaded.settings.fleet, state, summary)
+
+
+@contextmanager
+def _reading_count(context: Context) -> Iterator[Callable[[], str]]:
+    """Count the tested workloads in the background, and yield a function that waits briefly for the sentence."""
+
+    def read() -> str:
+        # `--json` starts faster without these.
+        from simian_army.app.coverage import read_coverage
+        from simian_army.app.fleet import build_fleet
+
+        with build_fleet(context, snapshot=True) as fleet:
+            coverage = read_coverage(fleet)
+        return coverage.totals.count + (", but not all could be read." if coverage.gaps else ".")
+
+    reading = CachedRead(read, context.clock)
+    reading.refresh(0.0)
+    with closing(reading):
+        yield (
+            lambda: (
+                reading.get(PATIENCE)[0] or f"The tested workloads could not be counted; see `{simian('coverage')}`."
+            )
+        )
 
 
 def _read(context: Context) -> _Status:
@@ -125,7 +152,6 @@ def _print(
     zone = context.zone
     state = found.state
     agent = state.leader
-    output.say(headline(context.loaded.settings.fleet, summary), "bold")
     print_conditions(summary)
     _print_faults(faults, state.watchdog, now, zone, agent_runs=bool(agent or state.leader_error or state.remote))
     for intent, failure in _stuck_faults(context):
@@ -219,8 +245,8 @@ def _gone_targets(context: Context, pending: Sequence[PendingApproval]) -> froze
     if not pending or context.loaded.settings.platforms.embedded:  # embedded platforms belong to another process
         return frozenset()
     with suppress(SimianError):  # show the request as pending; the agent checks the target again before injecting
-        with output.working("checking that the targets still exist ..."), ExitStack() as closing:
-            platforms = connect(context.loaded, context.clock, closing).platforms
+        with output.working("checking that the targets still exist ..."), ExitStack() as stack:
+            platforms = connect(context.loaded, context.clock, stack).platforms
             for fault in pending:
                 platform = platforms.get(fault.fault.target.platform)
                 if platform and platform.read(fault.fault.target) is None:

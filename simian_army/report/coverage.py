@@ -30,7 +30,8 @@ NAMED = 10
 NOT_APPLICABLE = "-"
 
 LEGEND = (
-    "A workload counts as tested if it has an up-to-date result (pass or fail). A result becomes outdated after "
+    "A workload counts as tested if it has an up-to-date result (pass or fail), and as measured if that result rests "
+    "on requests or progress that are known to use it. A result becomes outdated after "
     f"{MAX_AGE.days} days, or when the workload gets a new revision. A workload is failing until a retest or a "
     "write-off closes its weaknesses. A startup test alone is inconclusive. A cell is empty if its test does not apply."
 )
@@ -40,7 +41,7 @@ WEAKNESS_HEADS = ("Workload", "Owner", "Weakness", "Since", "Run", "Evidence")
 EXEMPT_WEAKNESSES = "Exempt weaknesses"
 EXEMPT_HEADS = ("Workload", "Owner", "Weakness", "Exemption", "Evidence")
 OWNERS = "Totals per owner"
-OWNER_HEADS = ("Owner", "Tested", "Passed", "Failing", "Not opted in")
+OWNER_HEADS = ("Owner", "Tested", "Measured", "Passed", "Failing", "Not opted in")
 SELF_REPORTED = self_reports.TITLE
 SELF_REPORTED_HEADS = ("Workload", "Owner", "Result", "Details")
 SELF_REPORTED_CAVEAT = self_reports.CAVEAT
@@ -137,7 +138,7 @@ def owner_rows(workloads: Sequence[WorkloadCoverage]) -> list[list[str]]:
         [
             owner or NO_OWNER,
             f"{each.tested} of {each.opted_in}" + (f" ({int(each.percent)}%)" if each.opted_in else ""),
-            *map(str, (each.passed, each.failed, each.not_opted_in)),
+            *map(str, (each.measured, each.passed, each.failed, each.not_opted_in)),
         ]
         for owner, each in owners.items()
         if any(owners)

@@ -115,6 +115,7 @@ def write_period(report: PeriodReport) -> str:
     return join(
         [
             f"# {text(report.title)}",
+            f"**{report.coverage.totals.count}.**" if report.coverage else "",
             bullets(*map(_key_figure, key_figures(report))),
             *map(text, report.gaps),
             table(("week of", "passed", "failed", "inconclusive"), weeks) if weeks else "",

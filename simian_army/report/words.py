@@ -93,6 +93,8 @@ class KeyFigure(Value):
         """The words that follow the count."""
         if self.total is not None:
             return f"of {counted(self.total, self.noun)} {self.state}"
+        if not self.noun:
+            return self.state
         return f"{self.noun}{'' if self.count == 1 else 's'} {self.state}".rstrip()
 
 
@@ -203,6 +205,7 @@ def key_figures(report: PeriodReport) -> Iterator[KeyFigure]:
         totals = report.coverage.totals
         caption = f"{counted(tests, 'test')} in this period"
         yield KeyFigure(totals.tested, "workload", "tested", caption, total=totals.opted_in)
+        yield KeyFigure(totals.measured, "", "of them measured", "by requests or progress that use the workload")
     else:  # only coverage knows which workloads count as tested
         yield KeyFigure(tests, "test", "", f"on {counted(len(report.workloads), 'workload')}")
     yield KeyFigure(len(report.failing), "workload", "failing", name_list(report.failing), "failed")

@@ -1,4 +1,4 @@
-"""Report how each opted-in workload will be measured, or what it lacks, and which of its annotations are invalid."""
+"""Report how each opted-in workload can be measured, or what it lacks, and which of its annotations are invalid."""
 
 from __future__ import annotations
 
@@ -15,6 +15,7 @@ from simian_army.core.model.measure_options import MeasureOptions
 from simian_army.core.model.reasons import Code, Reason
 from simian_army.core.plugins.discovery import runs_tests
 from simian_army.core.util.errors import SimianError
+from simian_army.core.util.printed_commands import simian
 from simian_army.core.util.text import counted, join_first, quoted
 from simian_army.engine.check import allows_fault
 from simian_army.measuring.annotation_problems import find_ignored_keys, find_invalid_dependencies
@@ -48,7 +49,7 @@ NAMED = 3
 
 
 class WorkloadMeasurement(Struct):
-    """How one workload will be measured.
+    """How one workload can be measured.
 
     - ``methods``: what each kind of measurement covers, such as ``{"test requests": "to /products"}``.
     - ``gaps``: why the other kinds are missing. They name no object, so that workloads can share them.
@@ -104,12 +105,19 @@ def check_measurements(fleet: Fleet, cluster: Kubernetes, *, lists_all: bool) ->
         measurement.questions += find_invalid_dependencies(workload.manifest)
         measurements.append(measurement)
 
+    yield from _report(measurements, lists_all=lists_all)
+
+
+def _report(measurements: Sequence[WorkloadMeasurement], *, lists_all: bool) -> Iterator[Evidence]:
     if lists_all or len(measurements) <= MOST_LINES:
         yield from map(_describe, measurements)
         for each in measurements:
             yield from (_question([each.name], question) for question in each.questions)
     else:
         yield from _summarise(measurements)
+    if any(each.methods for each in measurements):
+        detail = f"a workload counts as measured only after a run; `{simian('coverage')}` has the count"
+        yield Evidence(holds=True, detail=detail, facts={NOTE: True})
 
 
 def _check_selectors(series: Collection[KnownSeries], *, counts_requests: bool) -> Iterator[Evidence]:
@@ -246,6 +254,6 @@ def _question(workloads: Sequence[str], text: str) -> Evidence:
 
 
 def _evidence(subject: str, methods: Sequence[str], notes: Sequence[str]) -> Evidence:
-    state = f"measured by {', and by '.join(methods)}" if methods else "no requests or progress are measured"
+    state = f"can be measured by {', and by '.join(methods)}" if methods else "no requests or progress can be measured"
     detail = "; ".join([f"{subject}: {state}", *notes])
     return Evidence(holds=True, detail=detail, facts={} if methods else {NOTE: True})

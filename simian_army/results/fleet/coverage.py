@@ -24,6 +24,7 @@ from simian_army.core.util.values import Value, replace
 from simian_army.results.base.explanation import Explanation
 from simian_army.results.base.result import ResultKind, worst_qualifier
 from simian_army.results.fleet.latest_results import PastResult
+from simian_army.results.fleet.measured import is_test_measured
 from simian_army.results.resilience.closing import UNRECORDED
 from simian_army.results.resilience.history import OpenWeakness, PastTest, WorkloadTests
 from simian_army.results.resilience.self_reports import SelfReport
@@ -71,6 +72,7 @@ class Cell(Value):
     ``is_outdated`` is True for a failure whose weakness is still open, although it has not been tested recently.
     ``qualifier`` says what a pass leaves unproven, and ``is_unmeasured`` is True if that is ``unmeasured``. A fault
     that ran without testing the workload has the state ``never run``, and the qualifier ``not tested``.
+    ``is_measured`` is True if a current pass or failure is measured (see ``measured.py``).
     """
 
     state: State
@@ -80,6 +82,7 @@ class Cell(Value):
     is_outdated: bool = False
     is_unmeasured: bool = False
     qualifier: str = ""
+    is_measured: bool = False
 
 
 class Weakness(Value):
@@ -165,8 +168,17 @@ class WorkloadCoverage(Value):
     @property
     def is_tested(self) -> bool:
         """True if the workload is counted and has an up-to-date test result, whether it passed or failed."""
-        cells = self.cells.items()
-        return self.is_counted and any(_weight(test, cell) in TESTED and not cell.is_outdated for test, cell in cells)
+        return bool(self._current_cells)
+
+    @property
+    def is_measured(self) -> bool:
+        """True if the workload is tested, and one of its up-to-date results is measured."""
+        return any(cell.is_measured for cell in self._current_cells)
+
+    @property
+    def _current_cells(self) -> list[Cell]:
+        cells = self.cells.items() if self.is_counted else ()
+        return [cell for test, cell in cells if _weight(test, cell) in TESTED and not cell.is_outdated]
 
 
 class Totals(Value):
@@ -183,6 +195,7 @@ class Totals(Value):
     passed: int = 0
     failed: int = 0
     self_reported: int = 0
+    measured: int = 0
 
     @classmethod
     def of(cls, workloads: Sequence[WorkloadCoverage]) -> Totals:
@@ -190,6 +203,7 @@ class Totals(Value):
         states = Counter(each.state for each in workloads)
         return cls(
             tested=sum(each.is_tested for each in workloads),
+            measured=sum(each.is_measured for each in workloads),
             opted_in=sum(each.is_counted for each in workloads),
             not_opted_in=sum(not each.opted_in for each in workloads),
             protected=sum(each.is_protected for each in workloads),
@@ -203,10 +217,21 @@ class Totals(Value):
         """The percentage of opted-in workloads that are tested; 0 if none has opted in."""
         return 100 * self.tested / (self.opted_in or 1)
 
+    @property
+    def percent_measured(self) -> float:
+        """The percentage of opted-in workloads that are measured; 0 if none has opted in."""
+        return 100 * self.measured / (self.opted_in or 1)
+
+    @property
+    def count(self) -> str:
+        """The count that every overview leads with: ``3 of 8 opted-in workloads tested, 2 of them measured``."""
+        tested = f"{self.tested} of {counted(self.opted_in, 'opted-in workload')} tested"
+        return f"{tested}, {self.measured} of them measured" if self.tested else tested
+
     def __str__(self) -> str:
-        """Return a summary such as ``3 of 8 opted-in workloads tested; 1 failing; 2 have not opted in``."""
+        """Return the ``count``, followed by the other totals, as in ``...; 1 failing; 2 have not opted in``."""
         parts = (
-            f"{self.tested} of {counted(self.opted_in, 'opted-in workload')} tested",
+            self.count,
             f"{self.failed} failing" if self.failed else "",
             counted(self.self_reported, "self-reported result") if self.self_reported else "",
             f"{self.not_opted_in} {'has' if self.not_opted_in == 1 else 'have'} not opted in",
@@ -251,7 +276,7 @@ class Coverage(Value, dict=True):
 
     @property
     def summary(self) -> str:
-        """The summary below a coverage table, such as ``3 of 8 opted-in workloads tested; 2 have not opted in``."""
+        """The totals in words."""
         return str(self.totals)
 
     def only(self, owner: str = "", namespace: str = "") -> Coverage:
@@ -265,10 +290,7 @@ class Coverage(Value, dict=True):
 
     def as_json(self) -> dict[str, Any]:
         """Return the whole table for JSON output."""
-        workloads = [
-            {**_row_json(row), "state": row.state, "qualifier": row.qualifier, "tested": row.is_tested}
-            for row in self.workloads
-        ]
+        workloads = [_row_json(row) for row in self.workloads]
         owners = [{"owner": owner or None, **to_builtins(each)} for owner, each in by_owner(self.workloads).items()]
         head = to_builtins(replace(self, workloads=()))
         return {**head, "workloads": workloads, **self.totals_json(), "owners": owners}
@@ -373,7 +395,7 @@ def _weight(test: str, cell: Cell) -> State:
 
 
 def _merged(first: WorkloadCoverage, second: WorkloadCoverage) -> WorkloadCoverage:
-    best = max(first, second, key=lambda row: (row.is_tested, row.is_counted, row.opted_in))
+    best = max(first, second, key=lambda row: (row.is_measured, row.is_tested, row.is_counted, row.opted_in))
     return replace(best, weaknesses=(*first.weaknesses, *second.weaknesses))
 
 
@@ -382,8 +404,8 @@ def _conclusive_cell(test: str, result: PastResult, workload: Target, now: datet
     if reason := _outdated_because(test, result.at, result.subject, workload, now):
         state = "outdated" if state == "passed" else state
         return Cell(state, f"{result.kind} {reason}", result.run, result.at, is_outdated=state == "failed")
-    is_unmeasured = result.qualifier == "unmeasured"
-    return Cell(state, result.detail, result.run, result.at, is_unmeasured=is_unmeasured, qualifier=result.qualifier)
+    cell = Cell(state, result.detail, result.run, result.at, qualifier=result.qualifier, is_measured=result.is_measured)
+    return replace(cell, is_unmeasured=result.qualifier == "unmeasured")
 
 
 def _cell_of_test(latest: PastTest, failure: PastTest | None, workload: Target, now: datetime) -> Cell:
@@ -391,6 +413,7 @@ def _cell_of_test(latest: PastTest, failure: PastTest | None, workload: Target, 
 
     def cell(past: PastTest, kind: ResultKind) -> Cell:
         result = PastResult(kind, past.run, past.at, past.test.evidence, Subject("", None, past.revision or None))
+        result = replace(result, is_measured=is_test_measured(past.test))
         return _conclusive_cell(past.test.name, result, workload, now)
 
     kind = latest.test.result
@@ -420,7 +443,7 @@ def _row_json(row: WorkloadCoverage) -> dict[str, Any]:
     del data["tests"]
     for weakness in (*data["weaknesses"], *data["exempt_weaknesses"]):
         del weakness["explanation"]
-    return data
+    return data | {"state": row.state, "qualifier": row.qualifier, "tested": row.is_tested, "measured": row.is_measured}
 
 
 def _open_failures(results: Sequence[PastResult]) -> list[PastResult]:

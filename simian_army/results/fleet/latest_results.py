@@ -28,6 +28,7 @@ from simian_army.results.explain.caller_notes import traffic_caveat, uses_proxy
 from simian_army.results.explain.outcome_explanations import explain_for_owner
 from simian_army.results.explain.outcomes import workload_results
 from simian_army.results.explain.user_impact import describe_counter_gaps, describe_losses, describe_unmeasured_callers
+from simian_army.results.fleet.measured import is_measured
 from simian_army.results.resilience.history import WorkloadTests, summarize_tests
 from simian_army.results.runs.failures import FailureLog, OpenFailure, dependency_of, explain_failure
 from simian_army.results.verdict.real_work import unmeasured_callers
@@ -60,6 +61,7 @@ class PastResult(Value):
     - ``members``: the StatefulSet pods whose loss must still pass to close a failure.
     - ``last_retest``: why the latest retest did not close a failure.
     - ``explanation``: why a fault failed.
+    - ``is_measured``: see ``measured.py``.
     """
 
     kind: ResultKind
@@ -72,6 +74,7 @@ class PastResult(Value):
     members: frozenset[str] = frozenset()
     last_retest: str = ""
     explanation: Explanation | None = None
+    is_measured: bool = False
 
 
 class Denial(Value):
@@ -121,7 +124,7 @@ def read_fault_results(
             else:
                 result = replace(_own_result(judged, name, workload), subject=subjects.get(name))
                 if is_released and result.kind == "passed" and (caveat := caveat_of(judged)):
-                    result = replace(result, qualifier="unmeasured", detail=caveat)
+                    result = replace(result, qualifier="unmeasured", detail=caveat, is_measured=False)
                 results = _with_result(results, result)
             if results:
                 by_workload[name][data.fault] = results
@@ -242,7 +245,8 @@ def _own_result(judged: AuditEvent, name: str, workload: WorkloadResult) -> Past
         return replace(result, detail=BOUND if workload.felt else NOT_FELT)
     if workload.result == "passed":
         recovered = data.detail if workload.role == "target" else "recovered"
-        return replace(result, detail=_describe_qualifier(data, name, workload) or recovered)
+        detail = _describe_qualifier(data, name, workload) or recovered
+        return replace(result, detail=detail, is_measured=is_measured(data, name, workload))
     return result
 
 
@@ -272,7 +276,7 @@ def _with_caller_result(
     dependency = dependency_of(data)
     detail = _describe_qualifier(data, name, workload) or f"its requests passed during a fault on {dependency}"
     result = PastResult("passed", judged.run, judged.at, detail, None, workload.qualifier, dependency)
-    return _with_result(results, result)
+    return _with_result(results, replace(result, is_measured=is_measured(data, name, workload)))
 
 
 def _failed_result(failure: OpenFailure, tested: Mapping[str, Subject]) -> PastResult:
@@ -282,6 +286,7 @@ def _failed_result(failure: OpenFailure, tested: Mapping[str, Subject]) -> PastR
         "failed", judged.run, judged.at, data.detail, members=failure.members, last_retest=failure.last_retest
     )
     result = replace(result, explanation=explain_failure(failure.workload, judged))
+    result = replace(result, is_measured=is_measured(data, failure.workload, failure.result))
     if not failure.dependency:
         if len(data.to_analyse) > 1 and data.evidence:  # the outcome's text mixes their causes
             own = explain_for_owner(judged, [failure.workload])

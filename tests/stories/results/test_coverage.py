@@ -63,7 +63,7 @@ def test_every_workload_has_a_row(shop: Shop) -> None:
     }
     assert rows(shop)["shop/web"]["cells"]["pod-evict"]["run"] == run
     last_line = simian(shop, "coverage", "-n", "shop").stdout.splitlines()[-1]
-    assert last_line == "1 of 2 opted-in workloads tested; 3 have not opted in"
+    assert last_line == "1 of 2 opted-in workloads tested, 0 of them measured; 3 have not opted in"
 
 
 @pytest.mark.slow
