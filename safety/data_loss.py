@@ -1,4 +1,4 @@
-"""The ``data-loss`` guard: a fault must not erase a StatefulSet's only copy of its data."""
+"""The ``data-loss`` guard: a fault must not erase a workload's only copy of its data."""
 
 from __future__ import annotations
 
@@ -17,16 +17,18 @@ from simian_army.core.util.values import Value, replace
 from simian_army.safety.blast_radius import LISTED, BlastRadiusGuard
 from simian_army.safety.opt_in import ScheduledFault, deciding_use, keep_scheduled_faults
 
+_WORKLOADS = ("StatefulSet", "Deployment", "Rollout")
+
 
 class DataLossGuard(Value):
-    """Deny faults that would erase the emptyDir data of a StatefulSet without a volume claim.
+    """Deny faults that would erase the emptyDir data of a StatefulSet or well-known data store without a volume claim.
 
-    A Deployment's emptyDir is usually scratch space, so it is not protected. ``options`` has each fault kind's
+    Another Deployment's emptyDir is usually scratch space, so it is not protected. ``options`` has each fault kind's
     options, and ``blast_radius`` has the fleet's opt-in rules.
     """
 
     name: ClassVar[str] = "data-loss"
-    tenant_text: ClassVar[str] = "the fault would have erased a StatefulSet's emptyDir data"
+    tenant_text: ClassVar[str] = "the fault would have erased a workload's emptyDir data"
     tenants_see_reason: ClassVar[bool] = True
     faults_only: ClassVar[bool] = True
     same_later: ClassVar[bool] = True
@@ -39,7 +41,7 @@ class DataLossGuard(Value):
         removed = find_removed(replace(scene.fault, others=scene.blast_radius or ())) if find_removed else ()
         at_risk = {pod.group: pod for pod in removed if would_erase_data(pod) and not self._accepts_loss(scene, pod)}
         if not at_risk:
-            return Decision(self.name, allowed=True, reason="no StatefulSet would lose data without its consent")
+            return Decision(self.name, allowed=True, reason="no workload would lose data without its consent")
 
         losses = [f"{group} ({', '.join(pod.facts[ERASED_VOLUMES])})" for group, pod in at_risk.items()]
         reason = f"removing a pod would erase emptyDir data that is on no volume claim: {join_first(losses, LISTED)}"
@@ -59,10 +61,10 @@ class DataLossGuard(Value):
         return any((level.labels or {}).get(key) == "enabled" for level in levels)
 
     def _fix(self, scene: Scene, pod: Target) -> Fix:
-        """Return the command that labels the StatefulSet. It may be in another namespace than the fault's target."""
+        """Return the command that labels the workload. It may be in another namespace than the fault's target."""
         rules = self.blast_radius
         use = self._use(scene, pod)
-        owner = next((level for level in pod.levels if level.kind == "StatefulSet"), None)
+        owner = next((level for level in pod.levels if level.kind in _WORKLOADS), None)
         place = (owner.kind, owner.name) if owner else (pod.kind, "")
         own_label = Fix("label", key=f"simian-army/{use}.{scene.fault.kind}", value="enabled", place=place)
         # A workload's first per-fault label turns off all other faults, including those that are injected by hand.
@@ -71,7 +73,8 @@ class DataLossGuard(Value):
         fix = keep_scheduled_faults(own_label, use, pod, rules.also, rules.own, faults)
 
         labels = [f"{key}=enabled" for key in (*fix.kept, fix.key)]
-        command = kubectl("label statefulset {} --namespace {} {} --overwrite", place[1] or pod.name, pod.scope, labels)
+        workload = (place[0].lower(), place[1] or pod.name)
+        command = kubectl("label {} {} --namespace {} {} --overwrite", *workload, pod.scope, labels)
         text = "if the data may be lost, add this fault's own label"
         if fix.kept:
             text += "; the other labels keep the workload's other faults enabled"

@@ -6,6 +6,7 @@ from collections.abc import Mapping, Sequence
 from typing import Any
 
 from simian_army import Json, Target
+from simian_army.core.model.kubernetes.data_loss import DATA_STORE, ERASED_VOLUMES, would_erase_data
 from simian_army.core.model.kubernetes.fields import items_at
 from simian_army.core.model.kubernetes.workload_facts import (
     API_EXTENSIONS,
@@ -57,10 +58,12 @@ def check_replicas(target: Target) -> Problem | None:
     if autoscalers_of(target.facts):
         detail = f"the autoscaler can scale down to one pod, and any fault would then cause {effect}; {advice.detail}"
         return Problem(detail, advice.remedy, severity=severity)
+    remedy = advice.detail if target.facts.get(DATA_STORE) else f"{advice.detail} or more"
+    if would_erase_data(target):
+        effect += ", and erases the data in its emptyDir"
     return Problem(
-        f"the workload has one pod, so any fault causes {effect}; {advice.detail} or more. If the workload cannot "
-        f"run multiple replicas, exempt it from this rule with the annotation {PREFIX}replicas: 'REASON, until "
-        "YYYY-MM-DD'",
+        f"the workload has one pod, so any fault causes {effect}; {remedy}. If the workload cannot run multiple "
+        f"replicas, exempt it from this rule with the annotation {PREFIX}replicas: 'REASON, until YYYY-MM-DD'",
         advice.remedy,
         ("spec.replicas",),
         severity,
@@ -177,7 +180,7 @@ RULES = (
         "warning",
         "The workload has a single pod, so it is down while that pod is replaced.",
         check_replicas,
-        facts=(*SCALING, SERVICES, API_EXTENSIONS),
+        facts=(*SCALING, SERVICES, API_EXTENSIONS, ERASED_VOLUMES),
         kinds=REPLICATED,
         survives=POD,
     ),

@@ -6,6 +6,7 @@ from collections.abc import Sequence
 from itertools import takewhile
 
 from simian_army import Finding, Target
+from simian_army.core.model.kubernetes.data_loss import DATA_STORE, ERASED_VOLUMES
 from simian_army.core.model.kubernetes.workload_facts import HELPFUL, History, PastFault, history_of, placement_of
 from simian_army.core.util.printed_commands import simian
 from simian_army.core.util.text import counted
@@ -41,7 +42,8 @@ def report_proof(rule: Rule, target: Target) -> Finding | None:
     history = history_of(target.facts)
     if history is None or not history.opted_in:
         return None
-    has_needed_facts = all(target.facts.get(fact) is not None for fact in rule.facts if fact not in HELPFUL)
+    needed = set(rule.facts) - HELPFUL - {DATA_STORE, ERASED_VOLUMES}  # these only refine the advice
+    has_needed_facts = all(target.facts.get(fact) is not None for fact in needed)
     if not has_needed_facts or not _is_spread(rule, target):
         return None
 

@@ -6,6 +6,7 @@ import json
 from collections.abc import Iterator
 
 from simian_army import Json, Target
+from simian_army.core.model.kubernetes.data_loss import DATA_STORE
 from simian_army.core.model.kubernetes.workload_facts import AUTOSCALERS, TEMPLATE_FROM, autoscalers_of, minimum_pods
 from simian_army.core.util.printed_commands import kubectl
 from simian_army.monkeys.conformity.rule import AT_ONCE, REPLICAS, Problem, replicas_of
@@ -15,7 +16,7 @@ POD_SPEC = "spec.template.spec"
 ROLLOUT = (REPLICAS, AT_ONCE, POD_SPEC)
 """The ``Target.facts`` keys that a rule must request in order to call ``change_pods``."""
 
-SCALING = (REPLICAS, AUTOSCALERS)
+SCALING = (REPLICAS, AUTOSCALERS, DATA_STORE)
 """The ``Target.facts`` keys that a rule must request in order to call ``least_pods`` or ``more_pods``."""
 
 _MERGE_KEYS = {"containers": "name", "topologySpreadConstraints": "topologyKey"}
@@ -63,12 +64,18 @@ def least_pods(target: Target) -> int | None:
 def more_pods(target: Target, count: int) -> Problem:
     """Return the advice and the command for scaling a workload to ``count`` pods.
 
-    The command is left out in two cases:
+    A well-known data store is never simply scaled, because each pod would have its own data. Otherwise, the command is
+    left out in two cases:
 
     - The workload has an autoscaler whose maximum is below ``count``, or one that may scale it to zero on purpose.
     - The workload has no autoscaler and is not a multi-replica Deployment. A second pod could damage a workload that
       must run alone, such as a database.
     """
+    if store := target.facts.get(DATA_STORE):
+        return Problem(
+            f"run {count} or more members with {store}'s own replication and failover, or use a managed service, "
+            "because plain replicas would each have their own data"
+        )
     autoscalers = autoscalers_of(target.facts)
     if not autoscalers:
         can_run_together = target.kind in ("deployment", "rollout") and (replicas_of(target) or 0) > 1

@@ -35,8 +35,8 @@ def more_members(group: str, noun: str, now: int, needed: int) -> Fix:
     elif now == 1:
         one = f"{group} has only one {noun.removesuffix('s')}, so any fault causes an outage"
         text = (
-            f"{one}: scale the workload to at least {needed} replicas (if it supports multiple replicas), or exclude "
-            "it from faults"
+            f"{one}: scale the workload to at least {needed} replicas (a data store needs its own replication for "
+            "that), or exclude it from faults"
         )
     else:
         text = f"scale {group} to at least {needed} {noun}, or exclude it from faults"

@@ -12,7 +12,7 @@ from typing import Any
 from simian_army.core.model.entities import Json
 from simian_army.core.model.kubernetes.capacity import DEMAND, PREEMPTS, RECREATES, PodDemand, can_preempt
 from simian_army.core.model.kubernetes.containers import long_running_containers
-from simian_army.core.model.kubernetes.data_loss import ERASED_VOLUMES
+from simian_army.core.model.kubernetes.data_loss import DATA_STORE, ERASED_VOLUMES, data_store_of, has_unclaimed_data
 from simian_army.core.model.kubernetes.fields import at as at  # noqa: PLC0414 - re-exported
 from simian_army.core.model.kubernetes.fields import items_at as items_at  # noqa: PLC0414
 from simian_army.core.model.kubernetes.label_selectors import selector_to_query
@@ -47,7 +47,7 @@ def facts_of(kind: str, obj: Json) -> dict[str, Any]:
     - other kinds: ``generation`` and, if the spec defines them, ``replicas``, ``selects`` (a label query for its pods)
       and ``at_once`` (how many pods a rollout removes before their replacements are ready), and
       ``RECREATES`` if it is true.
-    - a StatefulSet and its pods: ``ERASED_VOLUMES``, if there are any.
+    - a StatefulSet, a well-known data store and their pods: ``ERASED_VOLUMES``, if there are any.
     """
     facts: dict[str, Any] = {"resourceVersion": str(at(obj, "metadata.resourceVersion") or "")}
     if kind == "pod":
@@ -80,6 +80,8 @@ def select_facts(kind: str, obj: Json, names: Collection[str]) -> dict[str, Any]
         known[ANNOTATIONS] = limited_texts({str(key): str(text) for key, text in annotations.items()})
     if DEMAND in names:
         known[DEMAND] = PodDemand.of(obj)
+    if DATA_STORE in names:
+        known[DATA_STORE] = data_store_of(pod_template(kind, obj) or {})
     if "images" in names:
         known["images"] = images_of(kind, obj)
     return {name: known[name] if name in known else at(obj, name) for name in names}
@@ -125,26 +127,15 @@ def ready(obj: Json) -> bool:
 
 
 def _erased_volumes(kind: str, obj: Json) -> list[str]:
-    """Return the names of the emptyDir volumes of a StatefulSet or its pod, unless it also has a volume claim."""
-    if kind == "statefulset" and not at(obj, "spec.volumeClaimTemplates"):
-        volumes = items_at(obj, "spec.template.spec.volumes")
-    elif kind == "pod" and _belongs_to_statefulset(obj):
-        volumes = items_at(obj, "spec.volumes")
-    else:
-        return []
-
-    if any("persistentVolumeClaim" in volume for volume in volumes):
-        return []
-    return [str(volume.get("name")) for volume in volumes if "emptyDir" in volume]
+    """Return the names of the emptyDir volumes of a workload or pod that keeps its data on no volume claim."""
+    volumes = items_at(pod_template(kind, obj) or {}, "spec.volumes")
+    names = [str(volume.get("name")) for volume in volumes if "emptyDir" in volume]
+    return names if names and has_unclaimed_data(kind, obj) else []
 
 
 def has_unknown_strategy(statefulset: Json) -> bool:
     """Return True if a StatefulSet's update strategy may stop all of its pods, as Kubernetes 1.37's `Recreate` does."""
     return at(statefulset, "spec.updateStrategy.type") not in (None, "RollingUpdate", "OnDelete")
-
-
-def _belongs_to_statefulset(pod: Json) -> bool:
-    return any(owner.get("kind") == "StatefulSet" for owner in items_at(pod, "metadata.ownerReferences"))
 
 
 def _workload_facts(kind: str, obj: Json) -> dict[str, Any]:
@@ -173,7 +164,7 @@ def _deployment(obj: Json, pods: int) -> int:
 def _statefulset(obj: Json, pods: int) -> int:
     if has_unknown_strategy(obj):
         return pods
-    return max(1, _count(at(obj, "spec.updateStrategy.rollingUpdate.maxUnavailable"), pods, 1, round_up=True))
+    return max(1, _count(at(obj, "spec.updateStrategy.rollingUpdate.maxUnavailable"), pods, 1))
 
 
 def _daemonset(obj: Json, pods: int) -> int:

@@ -2,11 +2,13 @@
 
 from __future__ import annotations
 
+import json
 import shlex
+from pathlib import Path
 
 import pytest
 
-from simian_army.core.model.kubernetes.data_loss import ERASED_VOLUMES
+from simian_army.core.model.kubernetes.data_loss import ERASED_VOLUMES, data_store_of
 from simian_army.platforms.kubernetes.facts import facts_of
 from tests.stories.shop import DONE, OPT_IN, REFUSED, Json, Shop, denials, monkey, run_monkey, workload
 from tools.command import run_simian
@@ -110,3 +112,51 @@ def test_claim_template_counts_as_a_claim() -> None:
     stateful_set = redis()
     stateful_set["spec"]["volumeClaimTemplates"] = [{"metadata": {"name": "disk"}}]
     assert ERASED_VOLUMES not in facts_of("statefulset", stateful_set)
+
+
+def deployment(image: str, port: int = 0) -> Json:
+    created = workload("Deployment", "carts", {}, replicas=2)
+    spec = created["spec"]["template"]["spec"]
+    spec["containers"][0] |= {"image": image, "ports": [{"containerPort": port}] if port else []}
+    spec["volumes"] = [EMPTY_DIR]
+    return created
+
+
+@pytest.mark.parametrize(
+    ("image", "port", "store"),
+    [
+        ("redis:alpine", 0, "Redis"),
+        ("registry.example:5000/bitnami/postgresql:17@sha256:00", 0, "PostgreSQL"),
+        ("shop/catalogue-db:1", 3306, "MySQL"),
+        ("oliver006/redis_exporter", 9121, ""),
+        ("bitnami/pgbouncer", 5432, ""),
+        ("shop/redistribute", 8080, ""),
+    ],
+)
+def test_well_known_data_stores(image: str, port: int, store: str) -> None:
+    created = deployment(image, port)
+    assert data_store_of(created["spec"]["template"]) == store
+    assert (ERASED_VOLUMES in facts_of("deployment", created)) == bool(store)
+
+
+@pytest.mark.slow
+def test_data_store_in_a_deployment_is_protected(shop: Shop) -> None:
+    shop.create(deployment("redis:8"))
+    shop.label("Namespace", "shop", OPT_IN, "enabled")
+    command = ("once", "pods", "--target", "shop/carts", "--dry-run")
+    denied = run_simian(*command, cwd=shop.folder)
+    assert denied.returncode == REFUSED
+    assert "label deployment carts" in " ".join(denied.stdout.split())
+    shop.label("Deployment", "carts", f"{OPT_IN}.pod-evict", "enabled")
+    assert run_simian(*command, cwd=shop.folder).returncode == DONE
+
+
+@pytest.mark.slow
+def test_conform_never_advises_plain_replicas_for_a_data_store(tmp_path: Path) -> None:
+    lone = deployment("redis:8")
+    lone["spec"]["replicas"] = 1
+    (tmp_path / "redis.json").write_text(json.dumps(lone))
+    printed = " ".join(run_simian("conform", "-f", "redis.json", "--json", cwd=tmp_path).stdout.split())
+    assert "Redis's own replication" in printed
+    assert "erases the data" in printed
+    assert "set spec.replicas" not in printed

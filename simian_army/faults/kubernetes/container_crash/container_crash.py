@@ -82,7 +82,7 @@ class ContainerCrash(KubernetesFault):
         "container_id": "the running container's ID; the crash program touches no other",
         "restarts": "the container's restart count before the fault",
         "name": "name of the ephemeral container",
-        "erases_data": "whether an eviction would erase a StatefulSet's emptyDir data",
+        "erases_data": "whether an eviction would erase a workload's emptyDir data",
     }
     fallback_permissions = allow("create", "pods/eviction")
     revert_permissions = (*allow("get,patch", "pods"), *fallback_permissions)
