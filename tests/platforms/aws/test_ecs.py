@@ -68,6 +68,25 @@ def test_the_nearest_tag_decides(ecs: Containers, aws: Aws) -> None:
 
 
 @pytest.mark.slow
+@pytest.mark.parametrize(
+    ("propagation", "service_tags", "task_tags", "is_allowed"),
+    [
+        ("SERVICE", OPTED_IN, OPTED_IN, True),
+        ("SERVICE", {}, OPTED_IN, False),
+        ("SERVICE", {}, {"simian-army:chaos.task-stop": "enabled"}, False),
+        ("SERVICE", OPTED_IN, {"simian-army/opt-out": "true"}, False),
+        ("SERVICE", OPTED_IN, {"simian-army/chaos": "disabled"}, False),
+        ("TASK_DEFINITION", {}, OPTED_IN, True),
+    ],
+)
+def test_copied_opt_in_ends_when_the_service_loses_it(ecs, aws, *, propagation, service_tags, task_tags, is_allowed):
+    (task,) = ecs.service(tags=service_tags, desiredCount=1, propagateTags=propagation)
+    task["tags"] = [{"key": key, "value": value} for key, value in task_tags.items()]
+    (found,) = aws.find(TASKS)
+    assert consent("chaos", "task-stop", found).allowed == is_allowed
+
+
+@pytest.mark.slow
 @pytest.mark.parametrize("kind", ["Service", "Cluster"])
 @pytest.mark.parametrize("trouble", ["denied", "MISSING", "another failure"])
 def test_a_level_that_cannot_be_read_denies(ecs: Containers, aws: Aws, kind: str, trouble: str) -> None:

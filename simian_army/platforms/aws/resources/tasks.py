@@ -6,6 +6,7 @@ from collections.abc import Iterator, Mapping, Sequence
 from typing import TYPE_CHECKING, Any, ClassVar
 
 from simian_army.core.model.entities import Health, Level, Selector, Target
+from simian_army.core.model.tag_spellings import spellings
 from simian_army.core.model.targets import PLACES
 from simian_army.core.model.tested_workloads import IMAGES, REVISION
 from simian_army.core.util.errors import PlatformError
@@ -20,6 +21,7 @@ from simian_army.platforms.aws.resources.base import Resources
 if TYPE_CHECKING:
     from simian_army.platforms.aws.client import RegionClient
 
+_OPT_IN = (*spellings("simian-army/chaos"), *spellings("simian-army/latency"))
 _NO_ID = "0" * 32
 _NO_TASK = "arn:{partition}:ecs:{region}:{account}:task/{name}/" + _NO_ID
 _NO_TARGET_GROUP = "arn:{partition}:elasticloadbalancing:{region}:{account}:targetgroup/simian-check/" + _NO_ID[:16]
@@ -101,7 +103,7 @@ class Tasks(Resources):
                 scope=region_client.scope,
                 group=service and cluster.group(service),
                 created=facts.born(task["createdAt"]),
-                labels=task["Tags"],
+                labels=_current_tags(task, services.get(service)),
                 levels=levels.get(service, (top,)),
                 facts={**_facts(task, region_client.region), **known.get(service, {})},
                 replaced=bool(service),
@@ -110,6 +112,19 @@ class Tasks(Resources):
 
 def _name(cluster: ecs.Cluster, task: Obj) -> str:
     return "/".join(filter(None, (cluster.name, ecs.service_of(task), ecs.last_part(task["taskArn"]))))
+
+
+def _current_tags(task: Obj, service: Obj | None) -> Mapping[str, str]:
+    """Return a task's tags, without any opt-in that it copied from its service and that the service no longer has."""
+    tags: Mapping[str, str] = task["Tags"]
+    if service is None or service.get("propagateTags") != "SERVICE":
+        return tags
+
+    def is_withdrawn(key: str) -> bool:
+        is_opt_in = key.startswith(_OPT_IN) and tags[key] == "enabled"
+        return is_opt_in and service["Tags"].get(key) != "enabled"
+
+    return {key: value for key, value in tags.items() if not is_withdrawn(key)}
 
 
 def _readable_services(cluster: ecs.Cluster, names: set[str]) -> Mapping[str, Obj]:
