@@ -34,8 +34,11 @@ LONGEST_WAIT = timedelta(days=7)
 _HOW_KNOWN = re.compile(r" \((console|kubectl)(, verified|, self-declared)?\)$")
 """The suffix with which ``app/actors.py`` records how a user's name is known."""
 
-_ROLE_SESSION = re.compile(r"(arn:aws[a-z-]*:sts::[0-9]+:assumed-role/(?!AWSReservedSSO_)[^/]+)/.*")
+_ROLE_SESSION = re.compile(r"(arn:aws[a-z-]*:sts::[0-9]+:assumed-role/[^/]+)/(.*)")
 """EKS's default user name for an assumed role. Users choose its session name, except in IAM Identity Center's roles."""
+
+_IDENTITY_CENTER = ":assumed-role/AWSReservedSSO_"
+"""Marks the role of a permission set. One person may have several, always with the same session name."""
 
 
 class ApprovalObject(NamedTuple):
@@ -205,10 +208,13 @@ def from_event(event: AuditEvent) -> PendingApproval:
 
 
 def person_of(actor: str) -> str:
-    """Return the name by which approvals tell people apart. All sessions of one assumed AWS role are one person."""
+    """Return the name by which approvals tell people apart. All sessions of an ordinary AWS role are one person."""
     name = _HOW_KNOWN.sub("", actor)
     session = _ROLE_SESSION.fullmatch(name)
-    return session[1] if session else name
+    if session is None:
+        return name
+    role, session_name = session.groups()
+    return session_name if _IDENTITY_CENTER in role else role
 
 
 def read_approvers(ledger: Ledger, run: str) -> list[str]:

@@ -81,6 +81,7 @@ def test_requester_cannot_approve(shop, app, suffix):
         (f"{ROLE}/operator/ada", f"{ROLE}/operator/bob", False),
         (f"{ROLE}/operator/ada", f"{ROLE}/lead/ada", True),
         (f"{ROLE}/AWSReservedSSO_Operator_0a1b/ada", f"{ROLE}/AWSReservedSSO_Operator_0a1b/bob", True),
+        (f"{ROLE}/AWSReservedSSO_Developer_0a1b/ada", f"{ROLE}/AWSReservedSSO_OnCall_2c3d/ada", False),
         (f"{ROLE}/operator/AWSReservedSSO_1", f"{ROLE}/operator/AWSReservedSSO_2", False),
         ("operator:ada", "operator:bob", True),
     ],
