@@ -6,9 +6,16 @@ from collections.abc import Iterator, Sequence
 from typing import ClassVar
 
 from simian_army.core.model.entities import Decision, Fix, Target
-from simian_army.core.model.kubernetes.capacity import DEMAND, HIDDEN_POD, PREEMPTS, Replacements, without_pods
+from simian_army.core.model.kubernetes.capacity import (
+    DEMAND,
+    HIDDEN_POD,
+    PREEMPTS,
+    TEMPLATE_REQUESTS,
+    Replacements,
+    without_pods,
+)
 from simian_army.core.plugins.protocols import Scene
-from simian_army.core.util.values import Value
+from simian_army.core.util.values import Value, replace
 from simian_army.platforms.kubernetes.placement import find_victims
 from simian_army.safety.blast_radius import BlastRadiusGuard
 from simian_army.safety.quorum import goes
@@ -46,8 +53,9 @@ class PreemptionGuard(Value):
         for pod, victim in victims:
             if not (victim.facts.get("made") or self.blast_radius.consent(scene, victim).allowed):
                 is_hidden = replacements and replacements.only_in not in ("", victim.scope)
+                room = "is known to have a free device" if pod.facts[DEMAND].has_devices else "has room"
                 reason = (
-                    f"no node has room for the replacement of {_describe(pod)}, so it could preempt "
+                    f"no node {room} for the replacement of {_describe(pod)}, so it could preempt "
                     f"{HIDDEN_POD if is_hidden else _describe(victim)}, which has not opted in"
                 )
                 return Decision(self.name, allowed=False, reason=reason, fix=ADD_CAPACITY)
@@ -55,9 +63,14 @@ class PreemptionGuard(Value):
 
 
 def _with_demands(scene: Scene, pods: Sequence[Target]) -> list[Target]:
-    """Return the same pods from the nodes' loads, where they have their ``DEMAND``."""
+    """Return the same pods from the nodes' loads, each with the ``DEMAND`` of its replacement."""
     ids = {pod.id for pod in pods}
-    return [pod for load in scene.node_loads.values() for pod in load.pods if pod.id in ids]
+    return [_as_replacement(pod) for load in scene.node_loads.values() for pod in load.pods if pod.id in ids]
+
+
+def _as_replacement(pod: Target) -> Target:
+    demand = pod.facts[DEMAND].at_least(pod.facts.get(TEMPLATE_REQUESTS, {}))
+    return replace(pod, facts={**pod.facts, DEMAND: demand})
 
 
 def _victims_of_drain(scene: Scene, pods: Sequence[Target]) -> Iterator[tuple[Target, Target]]:

@@ -5,12 +5,24 @@ from __future__ import annotations
 from collections.abc import Callable, Sequence
 
 from simian_army.core.fault_options import BLAST_RADIUS, FaultOptions
-from simian_army.core.model.entities import Target
-from simian_army.core.model.kubernetes.capacity import ALL_NODES, PREEMPTS, SCHEDULED_PODS, Replacements, node_loads
+from simian_army.core.model.entities import Selector, Target
+from simian_army.core.model.kubernetes.capacity import (
+    ALL_NODES,
+    DEMAND,
+    PREEMPTS,
+    SCHEDULED_PODS,
+    TEMPLATE_REQUESTS,
+    PodDemand,
+    Replacements,
+    node_loads,
+)
 from simian_army.core.model.targets import is_harmed
 from simian_army.core.plugins.protocols import ConfiguredMonkey, Scene
 from simian_army.core.util.errors import Forbidden
 from simian_army.core.util.values import replace
+
+_TEMPLATE = "spec.template"
+_TEMPLATED = ("ReplicaSet", "StatefulSet", "DaemonSet", "Job")
 
 
 def with_capacity(
@@ -44,4 +56,21 @@ def with_capacity(
 
 
 def _with_loads(monkey: ConfiguredMonkey, scene: Scene) -> Scene:
-    return replace(scene, node_loads=node_loads(scene.nodes, monkey.platform.find(SCHEDULED_PODS)))
+    reached = {pod.id for pod in (scene.fault.target, *(scene.blast_radius or ())) if pod.facts.get(PREEMPTS)}
+    pods = [
+        _with_template(monkey, pod) if pod.id in reached and pod.facts[DEMAND].may_be_resized else pod
+        for pod in monkey.platform.find(SCHEDULED_PODS)
+    ]
+    return replace(scene, node_loads=node_loads(scene.nodes, pods))
+
+
+def _with_template(monkey: ConfiguredMonkey, pod: Target) -> Target:
+    """Add the requests with which a pod's controller would create it again. A resize changes only the pod itself."""
+    owner = next((level for level in pod.levels if level.kind in _TEMPLATED), None)
+    if owner is None:
+        return pod
+    selector = Selector(owner.kind.lower(), (pod.scope,), names=(owner.name,), facts=(_TEMPLATE,))
+    for workload in monkey.platform.find(selector):
+        requests = PodDemand.of(workload.facts[_TEMPLATE]).requests
+        return replace(pod, facts={**pod.facts, TEMPLATE_REQUESTS: requests})
+    return pod

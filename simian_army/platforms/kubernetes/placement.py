@@ -87,6 +87,10 @@ def _place(
             excess = find_excess_pods(pod, spread, timing.nodes, loads, gone)
             blockers = {name: ids | excess.get(name, set()) for name, ids in blockers.items()}
 
+        if demand.has_devices and pod.facts.get(PREEMPTS):  # free devices are unknown, so any node may be the only one
+            outranked = [other for name in eligible for other in loads[name].outranked_by(demand).values()]
+            yield from ((pod, victim) for victim in outranked if not victim.facts.get("terminating"))
+
         candidates = [name for name in eligible if not (blockers[name] or _lacking(loads[name], demand))]
         if not candidates and pod.facts.get(PREEMPTS):
             victims = {name: _victims(demand, loads[name], blockers[name]) for name in eligible}

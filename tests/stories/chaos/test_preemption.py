@@ -1,5 +1,6 @@
 """The replacements of evicted pods must not preempt pods that have not opted in."""
 
+from copy import deepcopy
 from types import SimpleNamespace
 
 import pytest
@@ -13,6 +14,7 @@ from simian_army.core.model.reasons import Code
 from simian_army.core.model.targets import OWNER
 from simian_army.core.util.values import replace
 from simian_army.embedded.kube.request import Request
+from simian_army.embedded.kube.store import Key
 from simian_army.engine.check import scene_of
 from simian_army.monitoring.notifications.channel import Notifications, Subscription
 from tests.stories.failures import simian
@@ -190,6 +192,25 @@ def test_deployments_new_pod_needs_room_while_the_old_one_terminates(shop, fault
 def test_statefulsets_new_pod_takes_the_old_ones_room(shop, fault):
     fill_completely(shop, "StatefulSet")
     assert not denying_on_web(shop, fault)
+
+
+@pytest.mark.parametrize("fault", ["pod-evict", "rollout-restart"])
+def test_resized_pod_comes_back_with_its_templates_requests(shop, fault):
+    fill_completely(shop)
+    for name in shop.pods("web"):
+        pod = deepcopy(shop.get("Pod", name))
+        pod["spec"]["containers"][0]["resources"]["requests"]["cpu"] = "100m"
+        pod["metadata"]["generation"] = 2
+        with shop.server.cluster.lock:  # the embedded cluster has no resize subresource
+            shop.server.cluster.store.put(Key("pods", "shop", name), pod)
+    assert denying_on_web(shop, fault).keys() == {"preemption"}
+
+
+@pytest.mark.parametrize(("report_labels", "guards"), [({}, {"preemption"}), (IN, set())])
+def test_device_claim_may_preempt_any_pod_of_lower_priority(shop, report_labels, guards):
+    fill(shop, report_labels, resourceClaims=[{"name": "gpu", "resourceClaimTemplateName": "gpu"}])
+    shop.create(node("d", cpu=8))
+    assert denying_on_web(shop).keys() == guards
 
 
 def test_statefulsets_pod_on_a_cordoned_node_needs_other_room(shop):

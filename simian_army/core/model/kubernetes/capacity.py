@@ -11,13 +11,16 @@ from simian_army.core.model.entities import Json, Selector, Target
 from simian_army.core.model.kubernetes.fields import at, items_at
 from simian_army.core.model.kubernetes.rules import parse_quantity
 from simian_army.core.model.targets import FINISHED
-from simian_army.core.util.values import Value
+from simian_army.core.util.values import Value, replace
 
 ANY_NODE = ("spec.nodeName", "*")
 """The field selector for the pods on all nodes, in every namespace."""
 
 DEMAND = "demand"
 """The key in ``Target.facts`` for a pod's ``PodDemand``."""
+
+TEMPLATE_REQUESTS = "templateRequests"
+"""The key in ``Target.facts`` for the requests in the template of a pod that may have been resized."""
 
 PREEMPTS = "preempts"
 """The key in ``Target.facts`` that is True if a pod's replacement could preempt more than placeholders."""
@@ -40,6 +43,8 @@ class PodDemand(Value):
 
     ``requests`` includes one unit of ``pods``. ``placement`` has the fields of the pod's spec that rule out nodes.
     ``spreads`` are the required topology spread constraints, and ``host_ports`` pairs each protocol with its port.
+    ``has_devices``: the pod claims devices, such as GPUs, through dynamic resource allocation. ``may_be_resized``: its
+    spec has changed, so a replacement may request more.
     """
 
     priority: int
@@ -48,6 +53,8 @@ class PodDemand(Value):
     has_claims: bool
     spreads: Sequence[Json] = ()
     host_ports: frozenset[tuple[str, int]] = frozenset()
+    has_devices: bool = False
+    may_be_resized: bool = False
 
     @classmethod
     def of(cls, pod: Json) -> PodDemand:
@@ -66,7 +73,21 @@ class PodDemand(Value):
         constraints = items_at(spec, "topologySpreadConstraints")
         spreads = tuple(spread for spread in constraints if spread.get("whenUnsatisfiable") != "ScheduleAnyway")
         priority = spec.get("priority") or 0
-        return cls(priority, {**requests, "pods": Decimal(1)}, placement, has_claims, spreads, _host_ports(spec))
+        return cls(
+            priority,
+            {**requests, "pods": Decimal(1)},
+            placement,
+            has_claims,
+            spreads,
+            _host_ports(spec),
+            has_devices=bool(spec.get("resourceClaims") or at(pod, "status.extendedResourceClaimStatus")),
+            may_be_resized=(at(pod, "metadata.generation") or 1) > 1,
+        )
+
+    def at_least(self, requests: Mapping[str, Decimal]) -> PodDemand:
+        """Return this demand with the larger request for each resource."""
+        larger = {name: max(amount, self.requests.get(name, amount)) for name, amount in requests.items()}
+        return replace(self, requests={**self.requests, **larger})
 
 
 class Replacements(Value):
