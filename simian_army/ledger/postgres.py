@@ -41,7 +41,10 @@ would make a busy database look unavailable, and no fault starts without the led
 """
 
 WRITABLE = {"target_session_attrs": "read-write"}
-"""The connection option that rejects a standby server."""
+"""The connection option that rejects a standby server, and any session whose transactions are read-only."""
+
+PRIMARY = {"target_session_attrs": "primary"}
+"""The connection option that rejects only a standby server. It suits a role that may only read."""
 
 _CHECK_INTERVAL = 0.1  # seconds between two checks of the time limit while the server is silent
 _CONNECT_OPTIONS = {
@@ -77,7 +80,7 @@ class PostgresConnection(Connection):
     def begin(self, *, write: bool) -> None:
         level = IsolationLevel.READ_COMMITTED if write else IsolationLevel.REPEATABLE_READ
         self.driver_connection.isolation_level = level
-        self.driver_connection.read_only = not write
+        self.driver_connection.read_only = None if write else True  # a read-only role or server stays read-only
         if write:
             self.execute(_WRITE_LOCK)
 
@@ -112,7 +115,8 @@ class PostgresDatabase(Database):
         super().__init__(str(url), psycopg, secrets=secrets_in(url))
         options = {**connect_options(url), **_CONNECT_OPTIONS}
         self._time_limit = TimeLimit(clock or SystemClock())
-        self._connect = partial(connect_with_intermediate_cas, _connection_type(self._time_limit).connect, **options)
+        connect = partial(connect_with_intermediate_cas, _connection_type(self._time_limit).connect)
+        self._connect = partial(_connect_to_primary, connect, options)
 
     def time_limit(self) -> AbstractContextManager[None]:
         return self._time_limit.start()
@@ -133,6 +137,16 @@ class PostgresDatabase(Database):
             connection.close()
             raise
         return PostgresConnection(connection)
+
+
+def _connect_to_primary(connect: Callable[..., Any], options: dict[str, Any]) -> Any:
+    """Connect to the server. Of several, prefer the writable one, which a role that may only read cannot recognise."""
+    try:
+        return connect(**options)
+    except psycopg.OperationalError:
+        if not WRITABLE.items() <= options.items():
+            raise
+        return connect(**options | PRIMARY)
 
 
 def connect_options(url: DatabaseUrl) -> dict[str, Any]:

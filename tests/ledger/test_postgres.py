@@ -6,7 +6,7 @@ import logging
 import threading
 import traceback
 from collections.abc import Callable, Iterator
-from contextlib import contextmanager
+from contextlib import closing, contextmanager
 from dataclasses import replace
 from pathlib import Path
 
@@ -19,7 +19,7 @@ from simian_army.core.util.errors import AlreadyThere, LedgerError
 from simian_army.core.util.files import beside
 from simian_army.engine.outbox import Outbox
 from simian_army.ledger.ledger import SqlLedger
-from simian_army.ledger.postgres import WRITABLE, _connect, connect_options
+from simian_army.ledger.postgres import WRITABLE, PostgresDatabase, _connect, connect_options
 from simian_army.ledger.url import parse_url
 from tests.ledger.places import NOW, Served, filled, intent, note, opened, verified
 from tools.cluster.postgres import PASSWORD, Postgres
@@ -293,3 +293,14 @@ def test_only_a_full_disk_makes_the_ledger_full(
     monkeypatch.setattr("simian_army.ledger.postgres._USE_SPACE", f"DO $$ BEGIN RAISE {error}; END $$")
     with opened(served) as ledger:
         assert ledger.database.is_full() == is_full
+
+
+def test_read_only_role_finds_the_primary_among_several_hosts(served: Served) -> None:
+    with opened(served):
+        server = served.url.partition("@")[2].partition("/")[0]
+        url = served.url.replace(server, f"{server},{server}") + "?options=-cdefault_transaction_read_only%3Don"
+        with closing(PostgresDatabase(parse_url(url))) as database:
+            with database.read() as connection:
+                assert connection.value("SELECT 1") == 1
+            with pytest.raises(LedgerError, match="read-only"), database.write() as connection:
+                connection.execute("CREATE TABLE other (number int)")

@@ -18,7 +18,7 @@ import psycopg
 from simian_army.core.util.clock import Clock
 from simian_army.core.util.errors import LedgerError
 from simian_army.core.util.log import mask_secrets
-from simian_army.ledger.postgres import WRITABLE, connect_options, has_no_input, secrets_in
+from simian_army.ledger.postgres import PRIMARY, WRITABLE, connect_options, has_no_input, secrets_in
 from simian_army.ledger.postgres_tls import connect_with_intermediate_cas
 from simian_army.ledger.url import parse_url
 
@@ -115,7 +115,7 @@ class PostgresLeaseStore:
                 self._query(connection, _RELEASE)
 
     def holder(self) -> dict[str, Any]:
-        with self._translate_errors(), self._connect() as connection:
+        with self._translate_errors(), self._connect(PRIMARY) as connection:
             row = connection.execute(_HOLDER, self._parameters).fetchone()
         if row is None:
             return {}
@@ -123,7 +123,7 @@ class PostgresLeaseStore:
         return {"actor": actor or "another process", "pid": pid, "beat": row[1]}
 
     def is_taken(self) -> bool | None:
-        with self._translate_errors(), self._connect() as connection:
+        with self._translate_errors(), self._connect(PRIMARY) as connection:
             return connection.execute(_HOLDER, self._parameters).fetchone() is not None
 
     @property
@@ -142,11 +142,11 @@ class PostgresLeaseStore:
 
     def _reconnect(self) -> psycopg.Connection[Any]:
         self.release()
-        return self._connect()
+        return self._connect(WRITABLE)
 
-    def _connect(self) -> psycopg.Connection[Any]:
+    def _connect(self, server: dict[str, str]) -> psycopg.Connection[Any]:
         # the server truncates long names, which would cut off the pid that identifies the lock's holder
-        connection = connect(self.url, f"simian {self.actor[:45]}/{os.getpid()}", self.timeout, self.clock)
+        connection = connect(self.url, f"simian {self.actor[:45]}/{os.getpid()}", self.timeout, self.clock, server)
         try:
             self._expect_no_pooler(connection)
             connection.execute(_SET_TIMEOUTS, self._parameters)
@@ -184,20 +184,21 @@ class PostgresLeaseStore:
             raise LedgerError(f"{self.place} cannot be read: {text}; {hint}") from None
 
 
-def connect(url: str, name: str, timeout: float, clock: Clock) -> psycopg.Connection[Any]:
+def connect(
+    url: str, name: str, timeout: float, clock: Clock, server: dict[str, str] = WRITABLE
+) -> psycopg.Connection[Any]:
     """Connect to PostgreSQL in autocommit mode, with ``name`` as the application name.
 
     A statement fails after ``timeout`` seconds without a response, even if the network is down. A standby server is
     rejected, because it grants advisory locks that no other server knows of.
+    ``server`` is ``WRITABLE`` or ``PRIMARY``.
 
     Raises:
         psycopg.Error, OSError: the connection failed.
     """
     # PostgreSQL limits an application name to 63 bytes.
     options = {**connect_options(parse_url(url)), "connect_timeout": _CONNECT_TIMEOUT, "application_name": name[:63]}
-    connection: Any = connect_with_intermediate_cas(
-        _TimeLimitedConnection.connect, autocommit=True, **options | WRITABLE
-    )
+    connection: Any = connect_with_intermediate_cas(_TimeLimitedConnection.connect, autocommit=True, **options | server)
     connection.answer_timeout = timeout
     connection.clock = clock
     return connection  # type: ignore[no-any-return]

@@ -133,3 +133,12 @@ def test_a_server_that_refuses_connections_is_named_without_its_password(leader:
         with pytest.raises(LedgerError) as unknown:
             mine.is_held()
         assert PASSWORD not in f"{refused.value!r} {unknown.value!r} {mine!r}"
+
+
+def test_reader_with_read_only_transactions_sees_the_leader(postgres: Postgres, leader: Leader) -> None:
+    url = postgres.database()
+    acquire(leader(url))
+    reader = leader(f"{url}?options=-cdefault_transaction_read_only%3Don")
+    assert reader.store.holder()["actor"] == "me@here"
+    with pytest.raises(LedgerError):
+        reader.store.acquire()
