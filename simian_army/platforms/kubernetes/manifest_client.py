@@ -6,7 +6,7 @@ Objects appear as they would after being applied to a cluster and reconciled by 
 from __future__ import annotations
 
 from collections import Counter
-from collections.abc import Iterator, Sequence
+from collections.abc import Iterator, Mapping, Sequence
 
 import msgspec
 
@@ -154,10 +154,13 @@ def _with_budget_status(objects: Sequence[Json]) -> Iterator[Json]:
         pods.update({(scope, budget.name): wanted for budget in selecting or () if isinstance(wanted, int)})
     failures = dict(_find_sync_failures(objects, budgets))
     for obj in objects:
+        if obj.get("kind") != BUDGET.name or not isinstance(obj.get("spec") or {}, Mapping):
+            yield obj
+            continue
         key = (at(obj, "metadata.namespace"), str(at(obj, "metadata.name")))
         seen = {"observedGeneration": at(obj, "metadata.generation")}  # set in manifests exported from a cluster
         status = {**healthy_status(obj.get("spec") or {}, pods[key]), **seen, **failures.get(key, {})}
-        yield {**obj, "status": status} if obj.get("kind") == BUDGET.name else obj
+        yield {**obj, "status": status}
 
 
 def _find_sync_failures(objects: Sequence[Json], budgets: Budgets) -> Iterator[tuple[tuple[object, str], Json]]:

@@ -21,6 +21,7 @@ from simian_army.platforms.kubernetes.disruption_budgets import healthy_status
 from simian_army.platforms.kubernetes.finder import Finder
 from simian_army.platforms.kubernetes.listing import ObjectLists
 from simian_army.platforms.kubernetes.manifest_client import BORN, PAGE, ManifestClient
+from tests.stories import shop
 from tools.command import run_simian
 
 Objects = tuple[dict[str, Any], ...]
@@ -279,3 +280,9 @@ def test_budget_must_keep_a_pod_at_the_autoscalers_minimum() -> None:
 def test_probe_timeouts_are_compared(tmp_path: Path, liveness: dict[str, int], expected: list[str]) -> None:
     probe = {"httpGet": {"port": 80, "path": "/"}, **liveness}
     assert rules(tmp_path, deployment({"livenessProbe": probe}, replicas=2), budget()) == expected
+
+
+def test_custom_resource_whose_spec_is_a_list_is_skipped(tmp_path):
+    routes = {"apiVersion": "example.com/v1", "kind": "Routes", "metadata": {"name": "web"}, "spec": [{"path": "/"}]}
+    (tmp_path / "all.yaml").write_text(yaml.safe_dump_all([shop.workload("Deployment", "web", {}, replicas=1), routes]))
+    assert "replicas" in run_simian("conform", "-f", "all.yaml", cwd=tmp_path).stdout
