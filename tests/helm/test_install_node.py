@@ -27,6 +27,7 @@ NOT_SEEN = {
     *((SHOP, "batch", kind, "", verb) for kind in ("jobs", "cronjobs") for verb in ("get", "list", "watch")),
     # every Service here has a selector; tests/platforms/kubernetes/test_service_backends.py has one without
     (SHOP, "discovery.k8s.io", "endpointslices", "", "list"),
+    (SHOP, "", "limitranges", "", "list"),  # for `simian conform`
     # a few owners are read one by one
     *((SHOP, "apps", kind, "", "watch") for kind in ("deployments", "replicasets")),
 }

@@ -163,6 +163,8 @@ def test_the_chart_grants_what_is_needed_and_nothing_else(
     unused = shop.unused(objects, since, "agent")
     if "drain" not in monkeys:  # otherwise, Events are listed only to explain a failure
         unused = {atom for atom in unused if atom[2:] != ("events", "", "list")}
+    if "rules" not in monkeys:  # otherwise, only `simian conform` lists LimitRanges
+        unused = {atom for atom in unused if atom[2] != "limitranges"}
     assert unused == set()
     assert shop.unused(objects, since, "watchdog") == set()
 

@@ -254,6 +254,7 @@ TABLE: tuple[PermissionRow, ...] = (
     # for conformity rules
     PermissionRow(_AGENT, "near", ARGO_ROLLOUT.group, ("rollouts",), ("list",), when="checksRollouts"),
     PermissionRow(_AGENT, "near", "", ("limitranges",), ("list",), when="limitRanges"),
+    PermissionRow(_AGENT, "near", "", ("limitranges",), ("list",), when="causes"),  # `simian conform` needs no monkey
     PermissionRow(_AGENT, "cluster", MUTATING.group, (MUTATING.plural, VALIDATING.plural), ("list",), when="admission"),
     PermissionRow(_AGENT, "cluster", API_SERVICE.group, (API_SERVICE.plural,), ("list",), when="apiServices"),
     PermissionRow(_AGENT, "cluster", "", ("persistentvolumes",), ("list",), when="rescheduling"),
