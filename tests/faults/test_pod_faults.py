@@ -218,6 +218,7 @@ NOT_RESTARTED = r"app might not restart after the fault \(restartPolicy: OnFailu
         ({"restartPolicy": "OnFailure"}, NOT_RESTARTED),
         ({"containers": [{"name": "app", "restartPolicy": "OnFailure"}]}, NOT_RESTARTED),
         ({"restartPolicy": "Never", "containers": [{"name": "app", "restartPolicy": "Always"}]}, ""),
+        ({"containers": [{"name": "app", "restartPolicyRules": [{"action": "RestartAllContainers"}]}]}, "restart rule"),
         ({"containers": [{"name": "app"}, {"name": "side", "restartPolicy": "Never"}]}, ""),
     ],
 )

@@ -64,6 +64,17 @@ The schema declares these fields only as ``object``.
 MAY_LACK = frozenset({"preference", "seconds", "value"})
 """Fields that the schema requires but that may be omitted, because the API server fills in an empty value or 0."""
 
+NEWER_FIELDS: Mapping[str, Mapping[str, str]] = {
+    "V1Container": {"hostCgroupNamespace": "bool"},
+    "V1DeploymentSpec": {"scheduling": "object"},
+    "V1EphemeralContainer": {"hostCgroupNamespace": "bool"},
+    "V1PodFailurePolicyRule": {"name": "str"},
+    "V1PodSpec": {"podNetwork": "str"},
+    "V1SeccompProfile": {"oci": "object"},
+    "V1SecurityContext": {"cgroupOptions": "object"},
+}
+"""The fields that Kubernetes 1.38 added, with their types, by model. The official client does not know them yet."""
+
 SCALARS: Mapping[str, tuple[Any, str]] = {
     "bool": (bool, "true or false"),
     "bytes": (str, "a string"),
@@ -177,7 +188,7 @@ def _fields(model: Any) -> tuple[Mapping[str, str], tuple[str, ...]]:
             types[name] = re.sub(r"\bstr(?=]?$)", "quantity", kind)
         elif kind == "object" and name in NUMBER_OR_NAME:
             types[name] = "number or name"
-    return types, tuple(name for name in required if name not in MAY_LACK)
+    return {**NEWER_FIELDS.get(model.__name__, {}), **types}, tuple(name for name in required if name not in MAY_LACK)
 
 
 def _check_section(model: Any, content: Json, path: str) -> Iterator[FieldMistake]:

@@ -33,6 +33,7 @@ followed by ``User`` or, for an exec request, ends the message.
 _DENIED_BY_WEBHOOK = re.compile(r'admission webhook "[^"]*" denied the request')
 """Matches the API server's prefix for a webhook's refusal. The webhook chooses the status code, even 429 or 500."""
 
+_UNKNOWN_PATH = "404 page not found"
 _ANONYMOUS = 'User "system:anonymous"'
 
 
@@ -139,7 +140,8 @@ def grant(call: Call, only: str = "") -> str:
 
 def _gone(call: Call, message: str, status: _ErrorStatus) -> SimianError:
     # A proxy can return 404 too, and that must not count as proof that the object and its fault are gone.
-    if call.verb == "get" and call.kind and not status.from_api:
+    # Neither must an API version that is not served, for which Kubernetes 1.38 and later return a Status.
+    if call.verb == "get" and call.kind and (not status.from_api or status.message == _UNKNOWN_PATH):
         return PlatformError(f"{message}: not a Kubernetes API response; is the URL correct?")
     return Gone(message)
 

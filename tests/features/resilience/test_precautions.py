@@ -401,6 +401,18 @@ def test_limit_range_without_room_for_the_sidecar_is_named(limits):
         web(limits, app=ONE_CPU).first_pod()
 
 
+def test_sidecar_enlarges_a_pod_level_budget():
+    cluster = web()
+    cluster.objects[1]["spec"]["template"]["spec"]["resources"] = {"limits": {"cpu": "1"}}
+    assert cluster.first_pod()["spec"]["resources"] == {"limits": {"cpu": "1500m"}}
+
+
+def test_pod_does_not_join_its_workloads_gang():
+    cluster = web()
+    cluster.objects[1]["spec"]["template"]["spec"]["schedulingGroup"] = {"podGroupName": "web"}
+    assert "schedulingGroup" not in cluster.first_pod()["spec"]
+
+
 def test_sidecar_resources_are_configurable():
     pod = web(settings={"sidecar_requests": {"cpu": "10m"}, "sidecar_limits": {"memory": "1Gi"}}).first_pod()
     assert sidecar_of(pod)["resources"] == {

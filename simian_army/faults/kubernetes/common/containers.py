@@ -113,9 +113,15 @@ def expect_restarted(fault: Fault, pod_spec: Json, container: Json) -> None:
     """Check that the kubelet restarts a container regardless of its exit code.
 
     Raises:
-        Refused: the container's restart policy is not ``Always``, so it might stay stopped.
+        Refused: the container's restart policy is not ``Always``, so it might stay stopped. Or its exit
+            may restart the whole pod, which looks like a crash of every container.
     """
+    name = container.get("name")
+    if any(rule.get("action") == "RestartAllContainers" for rule in items_at(container, ("restartPolicyRules",))):
+        raise Refused(
+            f"{fault.target}: container {name} has the restart rule RestartAllContainers, whose restarts cannot be "
+            "told from crashes; use pod-delete instead"
+        )
     policy = container.get("restartPolicy") or pod_spec.get("restartPolicy") or "Always"
     if policy != "Always":  # with OnFailure, a container that exits with 0 on SIGTERM is not restarted
-        name = container.get("name")
         raise Refused(f"{fault.target}: container {name} might not restart after the fault (restartPolicy: {policy})")

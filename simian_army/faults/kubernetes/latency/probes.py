@@ -117,7 +117,7 @@ def _probes(service: Json, pod: Json) -> Iterator[ServiceRequest]:
     """Yield a request for each of the pod's HTTP readiness probes whose port the Service exposes."""
     for container in items_at(pod, ("spec", "containers")):
         request = value_at(container, ("readinessProbe", "httpGet"))
-        if not isinstance(request, dict):
+        if not isinstance(request, dict) or request.get("protocol") == "HTTP2":  # we send only HTTP/1.1
             continue
         names = {str(port.get("name")): port.get("containerPort") for port in items_at(container, ("ports",))}
         number = names.get(request["port"], request["port"])

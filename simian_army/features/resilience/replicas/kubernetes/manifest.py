@@ -21,6 +21,7 @@ from simian_army.features.resilience.replicas.kubernetes.endpoint import Request
 from simian_army.features.resilience.replicas.kubernetes.environment import set_variables
 from simian_army.features.resilience.replicas.kubernetes.isolation import Isolation
 from simian_army.features.resilience.replicas.kubernetes.likeness import Likeness
+from simian_army.features.resilience.replicas.kubernetes.resources import budget_with_sidecar
 from simian_army.features.resilience.replicas.kubernetes.scheduling import relax_anti_affinity
 from simian_army.features.resilience.replicas.kubernetes.secret_headers import volume_source
 from simian_army.features.resilience.replicas.kubernetes.telemetry import tag_telemetry
@@ -80,6 +81,7 @@ class PodDesign(Value):
         forwards = list(self._redirect(spec, dependency)) if dependency else []
         for key in ("priority", "priorityClassName", "preemptionPolicy"):
             spec.pop(key, None)
+        spec.pop("schedulingGroup", None)  # the test pod must not join the real pods' gang
         if self.priority_class:
             spec["priorityClassName"] = self.priority_class
         if self.isolation.gated_because:
@@ -87,6 +89,7 @@ class PodDesign(Value):
         spec["activeDeadlineSeconds"] = max(1, seconds)
         # As the first init container, the sidecar starts before all others and is stopped after them.
         spec["initContainers"] = [self._sidecar(forwards), *spec.get("initContainers", ())]
+        spec |= budget_with_sidecar(spec, self.resources)
         step_file = {"path": "step", "fieldRef": {"fieldPath": f"metadata.annotations['{STEP}']"}, "mode": 0o444}
         spec["volumes"] = [*spec.get("volumes", ()), {"name": SIDECAR, "downwardAPI": {"items": [step_file]}}]
         if headers := self.target.secret_headers:

@@ -12,7 +12,7 @@ from simian_army.core.model.kubernetes.rules import parse_quantity
 from simian_army.core.util.errors import Refused
 from simian_army.core.util.printed_commands import setting
 from simian_army.core.util.text import counted
-from simian_army.features.resilience.replicas.kubernetes.resources import format_quantity
+from simian_army.features.resilience.replicas.kubernetes.resources import budget_with_sidecar, format_quantity
 from simian_army.platforms.kubernetes.facts import at, items_at
 
 
@@ -25,7 +25,9 @@ def expect_headroom(quotas: Sequence[Json], replica: Json, surge: int, sidecar: 
         Refused: a quota that applies to both kinds of pod has too little room.
     """
     containers = [{"restartPolicy": "Always", "resources": sidecar}, *items_at(replica, "spec.initContainers")]
-    test_pod = {"spec": {**replica["spec"], "initContainers": containers}}
+    test_pod = {
+        "spec": {**replica["spec"], **budget_with_sidecar(replica["spec"], sidecar), "initContainers": containers}
+    }
     for quota in (each for each in quotas if _is_shared(each, replica, priority_class)):
         used = at(quota, "status.used") or {}
         for name, hard in (at(quota, "spec.hard") or {}).items():

@@ -1,4 +1,4 @@
-"""Fit the sidecar's resources to the namespace's LimitRanges."""
+"""Fit the sidecar's resources to the namespace's LimitRanges and to the pod's own budget."""
 
 from __future__ import annotations
 
@@ -39,6 +39,19 @@ def sidecar_resources(settings: ResilienceSettings, limit_ranges: Sequence[Json]
         if (fitted := _fit(resource, *wanted, limit_ranges, replica)) != wanted:
             requests[resource], limits[resource] = map(format_quantity, fitted)
     return {"requests": requests, "limits": limits}
+
+
+def budget_with_sidecar(spec: Json, sidecar: Json) -> Json:
+    """Return the change to a pod's spec that adds the sidecar's resources to its pod-level ones, if it has any."""
+    if not spec.get("resources"):
+        return {}
+    budget = dict(spec["resources"])
+    for part in ("requests", "limits"):
+        if amounts := budget.get(part):
+            added = sidecar.get(part) or {}
+            totals = {name: parse_quantity(amounts[name]) + parse_quantity(added.get(name, 0)) for name in amounts}
+            budget[part] = {name: format_quantity(total) for name, total in totals.items()}
+    return {"resources": budget}
 
 
 def _fit(
