@@ -1,18 +1,21 @@
-"""Send test requests to the annotated routes of the workloads that call a fault's target."""
+"""Send test requests to the annotated routes of the nearest workloads that call a fault's target."""
 
 from __future__ import annotations
 
-from collections.abc import Callable, Iterable, Iterator, Sequence
+from collections.abc import Callable, Container, Iterator, Mapping, Sequence
+from contextlib import suppress
 from datetime import timedelta
-from functools import cache, partial
+from functools import partial
 
+from msgspec import Struct, field
+
+from simian_army.core.model.call_paths import CallPath, CallPaths
 from simian_army.core.model.entities import Json, Selector, Target
 from simian_army.core.model.kubernetes.label_selectors import selector_to_query
 from simian_army.core.model.reasons import NO_REASON, Code, Reason
 from simian_army.core.model.resilience.routes import MAX_ROUTES, REQUESTS
-from simian_army.core.model.targets import MOST_WORKLOADS
 from simian_army.core.util.errors import SimianError
-from simian_army.core.util.values import Value, replace
+from simian_army.core.util.values import replace
 from simian_army.measuring.owner_limits import limits_of_workload
 from simian_army.measuring.request_stream import MIN_RATE, RATE, RequestSource
 from simian_army.platforms.kubernetes.declared_dependencies import listed_words
@@ -26,10 +29,13 @@ from simian_army.platforms.kubernetes.service_address import (
     list_services,
     workload_of,
 )
+from simian_army.safety.probes.nearest_routes import NearestRoutes, find_nearest_routes
 from simian_army.safety.probes.traffic import ServiceClient, reachable
 
+_UNKNOWN_KIND = Reason(Code.NO_SERVICE, "the caller's pods have no Deployment, StatefulSet or DaemonSet")
 
-class CallerTraffic(Value):
+
+class CallerTraffic(Struct):
     """Decides which of one fault's callers get requests. ``has_opted_in`` checks whether a pod allows that fault.
 
     If the fault ``adds_delay``, a few slow requests are timed beyond their timeout.
@@ -40,44 +46,55 @@ class CallerTraffic(Value):
     shortest_timeout: float = 0.0
     max_tolerance: timedelta | None = None
     adds_delay: bool = False
+    _listed: dict[str, list[Target]] = field(default_factory=dict)
 
-    def find(self, callers: Iterable[str]) -> Iterator[RequestSource | Reason]:
-        """Yield a ``RequestSource`` for each route of these workloads, or the reason why a workload gets none."""
-        for group, sources in self._sources_by_caller(callers):
-            if isinstance(sources, Reason):
-                yield replace(sources, text=f"{group}: {sources}", seen=sources.text)
-            else:
-                yield from sources
+    def find(self, paths: CallPaths) -> Iterator[RequestSource | Reason]:
+        """Yield a ``RequestSource`` for each route of the nearest callers with any, and why others get no requests."""
+        nearest = self._search(paths)
+        for group, sources in nearest.routes.items():
+            path = self.path_from(paths, group)
+            find_excuse = self.excuse_for(group, path)
+            yield from (replace(source, path=path, find_excuse=find_excuse) for source in sources)
+        for group, gap in nearest.gaps.items():
+            yield replace(gap, text=f"{group}: {gap}", seen=gap.text)
 
-    def gaps(self, callers: Iterable[str]) -> dict[str, Reason]:
-        """Return the reason for each of these workloads that would get no requests."""
-        return {group: gap for group, gap in self._sources_by_caller(callers) if isinstance(gap, Reason)}
+    def gaps(self, paths: CallPaths) -> Mapping[str, Reason]:
+        """Return why each caller would be measured neither by its own routes nor by those of its callers."""
+        return self._search(paths).gaps
 
-    def _sources_by_caller(self, callers: Iterable[str]) -> Iterator[tuple[str, list[RequestSource] | Reason]]:
-        pods_in = cache(self._pods)  # list each namespace only once
-        measured = 0
-        for group in sorted(callers):
-            namespace = group.partition("/")[0]
-            sources: list[RequestSource] | Reason
+    def path_from(self, paths: CallPaths, group: str) -> CallPath | None:
+        """Return how a workload's calls reach the target. Its routes stand in only for a caller that has opted in."""
+        path = paths.path_from(group)
+        if path is None or not path.stands_in_for:
+            return path
+        with suppress(SimianError):
+            pods = self._pods_of(path.stands_in_for)
+            if pods and all(map(self.has_opted_in, pods)):
+                return path
+        return replace(path, stands_in_for="")
+
+    def excuse_for(self, group: str, path: CallPath | None) -> Callable[[Container[str]], Reason]:
+        """Return a function that checks whether a route fails because a workload on its path was scaled to zero."""
+        running = list[Target]()
+        for name in (group, *(path.via if path else ())):
+            with suppress(SimianError):
+                running += self._pods_of(name)[:1]
+        return partial(self._find_scaled_to_zero, running)
+
+    def _search(self, paths: CallPaths) -> NearestRoutes[list[RequestSource]]:
+        def read_routes(group: str) -> list[RequestSource] | Reason:
             try:
-                pods = [pod for pod in pods_in(namespace) if pod.group == group]
-                sources = self._sources(group, pods)
+                return self._sources(group, self._pods_of(group))
             except SimianError as error:
-                sources = Reason(Code.UNREADABLE, str(error))
+                return Reason(Code.UNREADABLE, str(error))
 
-            if isinstance(sources, Reason):
-                yield group, sources
-            elif measured == MOST_WORKLOADS:
-                yield group, Reason(Code.TOO_MANY_WORKLOADS, f"only the first {MOST_WORKLOADS} callers are measured")
-            else:
-                measured += 1
-                yield group, sources
+        return find_nearest_routes(paths, read_routes)
 
     def _sources(self, group: str, pods: Sequence[Target]) -> list[RequestSource] | Reason:
         """Return a ``RequestSource`` for each route of one calling workload, or the reason why it gets no requests."""
         owner = workload_of(pods[0]) if pods else None
         if not owner:
-            return Reason(Code.NO_SERVICE, "the caller has no pods")
+            return _UNKNOWN_KIND if pods else Reason(Code.NO_PODS, "the caller has no pods")
         if not any(map(self.has_opted_in, pods)):
             return Reason(Code.CALLER_NOT_OPTED_IN, "the caller has not opted in to this fault")
 
@@ -115,6 +132,25 @@ class CallerTraffic(Value):
         if pod := next((pod for pod in pods if not self.has_opted_in(pod)), None):
             return Reason(Code.CALLER_NOT_OPTED_IN, f"the caller's Service selects {pod}, which has not opted in")
         return NO_REASON
+
+    def _find_scaled_to_zero(self, pods: Sequence[Target], ours: Container[str]) -> Reason:
+        """Name the first of these pods' workloads that now has no replicas, unless it is a target of ``ours``."""
+        for pod in pods:
+            owner = workload_of(pod)
+            if owner is None or pod.group in ours:
+                continue
+            kind, name = owner
+            with suppress(SimianError):  # missing evidence excuses no harm
+                if at(self.cluster.find_by_name(kind, pod.scope, name) or {}, "spec.replicas") == 0:
+                    return Reason(Code.NO_PODS, f"{pod.group} was scaled to zero during the run")
+        return NO_REASON
+
+    def _pods_of(self, group: str) -> list[Target]:
+        """Return the pods that a workload had when its namespace was first listed."""
+        namespace = group.partition("/")[0]
+        if namespace not in self._listed:
+            self._listed[namespace] = self._pods(namespace)
+        return [pod for pod in self._listed[namespace] if pod.group == group]
 
     def _pods(self, scope: str, labels: str = "") -> list[Target]:
         """Return the matching pods, except our own test and proxy pods."""

@@ -57,5 +57,5 @@ def caller_traffic(
     callers = find_callers(source, run, fault, criteria, fault.others)
     timeout = HANG if criteria.stays_in_service else 0.0
     traffic = CallerTraffic(cluster, has_opted_in, timeout, safety.max_tolerance, adds_delay=criteria.delay_ms > 0)
-    yield from traffic.find(callers.groups)
+    yield from traffic.find(callers.paths)
     yield from (Reason(Code.UNREADABLE, gap) for gap in callers.gaps)

@@ -26,6 +26,7 @@ from simian_army.app.monkeys import load_monkeys, pacing_of
 from simian_army.app.platforms import ConnectedPlatforms, connect, load_faults
 from simian_army.core.fault_options import FaultKinds
 from simian_army.core.model import marks
+from simian_army.core.model.call_paths import CallPaths
 from simian_army.core.model.kubernetes.pods import Callers
 from simian_army.core.model.spared_days import stop_command
 from simian_army.core.plugins.protocols import ConfiguredMonkey, Platform
@@ -225,12 +226,12 @@ def _find_pod_traffic(
 
 
 def _find_unmeasured(
-    platforms: Mapping[str, Platform], callers: Sequence[str], has_opted_in: Callable[[Target], bool]
+    platforms: Mapping[str, Platform], paths: CallPaths, has_opted_in: Callable[[Target], bool]
 ) -> Mapping[str, Reason]:
     from simian_army.safety.probes.callers import CallerTraffic  # loads the HTTP client
 
     cluster = kubernetes_of(platforms)
-    return CallerTraffic(cluster, has_opted_in).gaps(callers) if cluster else {}
+    return CallerTraffic(cluster, has_opted_in).gaps(paths) if cluster else {}
 
 
 def _find_annotation_problems(platforms: Mapping[str, Platform], groups: Sequence[str]) -> Mapping[str, Sequence[str]]:

@@ -5,7 +5,7 @@ from __future__ import annotations
 from collections import defaultdict
 from collections.abc import Collection, Iterator, Mapping, Sequence
 
-from simian_army.core.model.callers import Caller, KnownCallers, callers_of
+from simian_army.core.model.callers import Caller, KnownCallers, callers_of, may_name
 from simian_army.core.model.entities import Fault, Selector, Target
 from simian_army.core.model.kubernetes.pods import pod_group
 from simian_army.core.model.targets import WORKLOAD_KINDS, ObjectReference, group_as_target, owners_of, workloads_in
@@ -52,7 +52,8 @@ def read_callers(
         )
         callers[caller] = members
     gaps = (HIDDEN_GAP,) if search.gaps and monkey.only_in else search.gaps
-    return KnownCallers(callers, gaps, search.unsearched, search.indirect or {}, have_veto=True)
+    paths = search.paths.restricted(providers, lambda group: may_name(group, monkey.only_in))
+    return KnownCallers(callers, gaps, search.unsearched, search.indirect or {}, have_veto=True, paths=paths)
 
 
 def reread_callers(monkey: ConfiguredMonkey, fault: Fault) -> KnownCallers:

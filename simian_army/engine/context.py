@@ -15,6 +15,7 @@ from simian_army.core.events.attempts import Attempt
 from simian_army.core.events.backends import HaltSwitch, Lease, Ledger, Spool
 from simian_army.core.events.event import EventFactory
 from simian_army.core.fault_options import FaultKinds
+from simian_army.core.model.call_paths import CallPaths
 from simian_army.core.model.entities import Fault, Mark, Target
 from simian_army.core.model.journeys import JourneyReach
 from simian_army.core.model.kubernetes.pods import Callers
@@ -69,7 +70,7 @@ class CheckContext(FleetContext):
     - ``cluster_uid``: the configured Kubernetes cluster; empty if there is none.
     - ``find_callers`` returns the workloads that call these Services, or a Service in front of these pods.
     - ``find_journeys`` returns the configured journeys, each with the workloads that it covers.
-    - ``find_unmeasured`` returns why each of these callers would get no test requests, given a check of a pod's opt-in.
+    - ``find_unmeasured`` returns the callers that no route would measure, and why, given a check of a pod's opt-in.
     - ``find_annotation_problems`` describes the ignored annotations of each of these Kubernetes workloads.
     - ``stop_command`` returns the kubectl command with which a target's owners can stop a fault, given the fault's
       duration and deadline.
@@ -85,7 +86,7 @@ class CheckContext(FleetContext):
     cluster_uid: str = ""
     find_callers: Callable[[Sequence[Target]], Callers] = lambda _targets: Callers()
     find_journeys: Callable[[], Sequence[JourneyReach]] = tuple
-    find_unmeasured: Callable[[Sequence[str], Callable[[Target], bool]], Mapping[str, Reason]] = lambda *_: {}
+    find_unmeasured: Callable[[CallPaths, Callable[[Target], bool]], Mapping[str, Reason]] = lambda *_: {}
     find_annotation_problems: Callable[[Sequence[str]], Mapping[str, Sequence[str]]] = lambda _groups: {}
     stop_command: Callable[[Target, timedelta, datetime], str] = lambda _target, _hold, _deadline: ""
     assumed_faults: Sequence[Attempt] = ()

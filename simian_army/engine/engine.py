@@ -227,7 +227,7 @@ class Engine(Value):
         if why := self._reason_to_stop(run):
             return checked.denied(fault.kind, why, final=True)
         try:
-            expect_no_conflict(self.context, run, fault)
+            expect_no_conflict(self.context, run, fault, checked.scene.callers.indirect if checked.scene else ())
             # This may take seconds, so do it before the fault's duration starts to count.
             self.fault_holder.ready(fault.kind)
         except Refused as refusal:
@@ -235,7 +235,7 @@ class Engine(Value):
 
         peers = checked.scene.peers if checked.scene else ()
         takes_baseline = self.fault_holder.evidence.measurements.takes_baseline(run)
-        measured = self.fault_holder.evidence.measurements.begin(run, fault, peers)
+        measured = self.fault_holder.evidence.measurements.begin(run, fault, peers, checked.tested)
         # Entering `measured` takes the baseline, if any. `problem` is why the probes do not allow the fault.
         with self.in_flight.under_way(run.id, fault.target.id), measured as problem:
             if why := self._reason_to_stop(run):  # again, because a baseline takes seconds
@@ -248,7 +248,8 @@ class Engine(Value):
                 return checked.denied("retest", UNMEASURED_RETEST.format(missing))
             if has_waited:  # meanwhile an owner may have opted out, or a pod may have failed
                 routes = self.fault_holder.evidence.measurements.routes(run.id, fault.target.id)
-                rechecked = check(replace(fault, undo=None), {route.source.group for route in routes})
+                responding = {name for route in routes for name in route.source.workloads}
+                rechecked = check(replace(fault, undo=None), responding)
                 checked = replace(rechecked, approved=checked.approved)
             return self._record_and_inject(run, checked) if checked.taken else checked
 

@@ -281,7 +281,7 @@ class FaultHolder:
 
         def health(target: Target) -> Health:
             actual = self.sources.health(target)
-            return self.evidence.pods.discount_restarting(open_fault.held.key, target.group, actual)
+            return self.evidence.pods.correct_health(open_fault.held.key, target.group, actual)
 
         reversible = self.active.is_reversible(open_fault.held)
         try:

@@ -6,6 +6,8 @@ measured as a caller, or has a pod cut off too, the errors would be blamed on ho
 
 from __future__ import annotations
 
+from collections.abc import Collection
+
 from simian_army.core.events.event import Phase, Run
 from simian_army.core.events.payloads.faults import IntentData
 from simian_army.core.model.callers import callers_of
@@ -16,7 +18,7 @@ from simian_army.engine.context import EngineContext
 _ADVICE = "so the errors of one fault could be blamed on the other; test them in separate runs"
 
 
-def expect_no_conflict(context: EngineContext, run: Run, fault: Fault) -> None:
+def expect_no_conflict(context: EngineContext, run: Run, fault: Fault, indirect_callers: Collection[str] = ()) -> None:
     """Check that a fault can join its run's earlier faults.
 
     Raises:
@@ -30,7 +32,7 @@ def expect_no_conflict(context: EngineContext, run: Run, fault: Fault) -> None:
         return
 
     workload = fault.target.group
-    callers = {caller.group for caller in callers_of(fault.target)}
+    callers = {caller.group for caller in callers_of(fault.target)}.union(indirect_callers)
     for event in context.ledger.query(run=run.id, phase=Phase.INTENDED):
         earlier = IntentData.of(event)
         if earlier.fault != fault.kind:
@@ -39,5 +41,5 @@ def expect_no_conflict(context: EngineContext, run: Run, fault: Fault) -> None:
             raise Refused(f"this run has already cut off another pod of {workload}, {_ADVICE}")
         if earlier.group in callers:
             raise Refused(f"this run has already cut off a pod of {earlier.group}, which calls {workload}, {_ADVICE}")
-        if any(caller.group == workload for caller in earlier.callers):
+        if workload in earlier.indirect_callers or any(caller.group == workload for caller in earlier.callers):
             raise Refused(f"this run has already cut off a pod of {earlier.group}, which {workload} calls, {_ADVICE}")

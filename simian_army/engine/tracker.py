@@ -113,7 +113,7 @@ class FaultTracker:
             readers.groups_health,
         )
         self.recovery = GroupRecoveryCheck(
-            context, readers.health, readers.groups_health, self.pods.discount_restarting, active.is_reverting
+            context, readers.health, readers.groups_health, self.pods.correct_health, active.is_reverting
         )
         self.measurements = RunMeasurements(context, outbox.write, end, readers.caller_traffic)
         self.counters = readers.real_work(active.records, outbox.write) if readers.real_work else None
@@ -447,7 +447,8 @@ class FaultTracker:
             return
         nearby = self.pods.suspects(key, target.group)[1:]
         tracked = self.active.records.get(key)
-        for caller in (tracked and tracked.callers) or ():  # the probe may watch any of them
+        callers = tracked.pods.callers if tracked and tracked.pods else None
+        for caller in sorted(callers.groups | callers.paths.workloads) if callers else ():  # the probe may watch any
             nearby += [suspect for suspect in self.pods.suspects(key, caller)[1:] if suspect not in nearby]
         with_same_probe = [Suspect(*fault) for fault in self.measurements.others_measured_by(probe, run.id)]
         self._shared.note(probe, [Suspect(run, target), *nearby, *with_same_probe])

@@ -7,7 +7,7 @@ sent at a higher rate to catch brief outages.
 from __future__ import annotations
 
 import threading
-from collections.abc import Callable, Sequence
+from collections.abc import Callable, Container, Sequence
 from contextlib import suppress
 from functools import partial
 from math import inf
@@ -17,7 +17,8 @@ from typing import Protocol, runtime_checkable
 from msgspec import Struct, field
 
 from simian_army.core.evidence.fault_evidence import RequestError
-from simian_army.core.model.reasons import Reason
+from simian_army.core.model.call_paths import CallPath
+from simian_army.core.model.reasons import NO_REASON, Reason
 from simian_army.core.util.clock import Clock
 from simian_army.core.util.threads import start_thread
 from simian_army.core.util.values import Value, replace
@@ -125,6 +126,8 @@ class RequestSource(Value):
     - ``is_cut_off``: the requests go to a pod that the fault cuts off from a dependency.
     - ``read_stalls``: returns the total seconds for which this process has been unable to run.
     - ``has_left``: set only if the requests go to one pod; reads whether that pod is being deleted, or is gone.
+    - ``path``: how a caller's requests reach the fault's target. ``known_uses``: the workloads that they surely reach.
+    - ``find_excuse``: reads whether another user's change explains a failure, given the workloads of the run's targets.
     """
 
     template: Answer
@@ -139,6 +142,19 @@ class RequestSource(Value):
     is_cut_off: bool = False
     read_stalls: Callable[[], float] = lambda: 0.0
     has_left: Callable[[], bool] | None = None
+    path: CallPath | None = None
+    known_uses: frozenset[str] = frozenset()
+    find_excuse: Callable[[Container[str]], Reason] = lambda _ours: NO_REASON
+
+    @property
+    def accountable(self) -> str:
+        """The workload that a failure counts against: the direct caller for which the route stands in, or its own."""
+        return (self.path and self.path.stands_in_for) or self.group
+
+    @property
+    def workloads(self) -> tuple[str, ...]:
+        """The workload that gets the requests, and those through which it calls the fault's target."""
+        return self.group, *(self.path.via if self.path else ())
 
     @property
     def has_long_timeout(self) -> bool:

@@ -11,10 +11,11 @@ from __future__ import annotations
 import dataclasses
 import math
 import threading
+from collections import defaultdict
 from collections.abc import Callable, Iterable, Iterator, Mapping, Sequence
 from contextlib import contextmanager, suppress
 from dataclasses import dataclass
-from datetime import timedelta
+from datetime import datetime, timedelta
 from functools import cache
 from typing import cast
 
@@ -22,6 +23,7 @@ from msgspec import Struct, field
 
 from simian_army.core.events.backends import Ledger
 from simian_army.core.events.event import AuditEvent, EventFactory, HeldFault, Phase, Run
+from simian_army.core.events.origin import cluster_of
 from simian_army.core.events.payloads.faults import IntentData
 from simian_army.core.events.payloads.results import OutcomeData, SteadyStateData
 from simian_army.core.events.severity import BAD, INCONCLUSIVE, is_bad_outcome
@@ -30,6 +32,7 @@ from simian_army.core.fault_options import FaultKinds
 from simian_army.core.model.entities import Fault, Target
 from simian_army.core.model.proxy_faults import CallerExposure, ProxyPodFault
 from simian_army.core.model.reasons import NO_REASON, Code, Reason
+from simian_army.core.model.tested_workloads import Subject
 from simian_army.core.util.clock import Clock
 from simian_army.core.util.errors import LedgerError, PlatformError
 from simian_army.core.util.threads import Executor
@@ -81,12 +84,16 @@ Outage = tuple[Target, str, str]
 
 
 class Measured(Value):
-    """One fault's evidence from probes and test requests. ``gap`` is why they did not cover the whole fault."""
+    """One fault's evidence from probes and test requests. ``gap`` is why they did not cover the whole fault.
+
+    ``since`` is the first whole second of its baseline, which suits the timestamps of Kubernetes.
+    """
 
     probes: tuple[ProbeEvidence, ...] = ()
     gap: str = ""
     callers: frozenset[str] = frozenset()
     exposures: tuple[CallerExposure, ...] = ()
+    since: datetime | None = None
 
 
 class RunProgress(Value):
@@ -108,7 +115,7 @@ class RunProgress(Value):
 class MeasuredRun(Struct, eq=False):
     """A run whose steady state is being measured. Times are monotonic seconds.
 
-    - ``targets``: the targets of the run's faults, by ID.
+    - ``targets``: the targets of the run's faults, by ID. ``baselines``: the ``Measured.since`` of each.
     - ``ended``: when the run's last fault ended; None while a fault is active.
     - ``struck``: when the last fault was injected. It is set only if all of the run's faults are momentary, such as
       evictions. The post-fault measurement is then timed from ``struck`` instead of ``ended``.
@@ -123,6 +130,7 @@ class MeasuredRun(Struct, eq=False):
 
     record: SteadyStateRecord
     targets: dict[str, Target] = field(default_factory=dict)
+    baselines: dict[str, datetime] = field(default_factory=dict)
     next_sample: float = 0.0
     ended: float | None = None
     struck: float | None = None
@@ -198,13 +206,15 @@ class RunMeasurements(Struct):
         return run.measures.sends_requests or (has_probes and run.id not in self._runs)
 
     @contextmanager
-    def begin(self, run: Run, fault: Fault, group: Sequence[Target] = ()) -> Iterator[str]:
+    def begin(
+        self, run: Run, fault: Fault, group: Sequence[Target] = (), tested: Sequence[Subject] = ()
+    ) -> Iterator[str]:
         """Start measuring a fault's effects. Use this as a context manager around the injection.
 
         Before a run's first fault, the context manager takes a baseline measurement of the steady state. It yields an
         empty string if the injection may proceed, or else the reason why not.
 
-        ``group`` lists the pods or instances of the target's workload.
+        ``group`` lists the pods or instances of the target's workload, and ``tested`` the affected workloads.
         """
         target = fault.target
         measure = self._steady_state(run, target)
@@ -219,6 +229,7 @@ class RunMeasurements(Struct):
         record = measured.record
         record.stream_type = self.context.stream_type
         measured.is_injecting = True
+        measured.baselines[target.id] = self.context.clock.now().replace(microsecond=0) + timedelta(seconds=1)
         try:
             if compare and not begun:
                 record.comparison = compare()
@@ -228,7 +239,7 @@ class RunMeasurements(Struct):
                 problem = record.add_baseline([target])
                 self.write(*record.events(now=True))
             if run.measures.sends_requests and not problem:
-                problem = self._add_traffic(record, fault)
+                problem = self._add_traffic(record, fault, tested)
             self._add_timeline(record, fault)
             if record.probes:
                 with self._lock:
@@ -258,7 +269,7 @@ class RunMeasurements(Struct):
         if criteria.cut_port:
             record.speed_up(fault.hold.total_seconds())
 
-    def _add_traffic(self, record: SteadyStateRecord, fault: Fault) -> Reason:
+    def _add_traffic(self, record: SteadyStateRecord, fault: Fault, tested: Sequence[Subject]) -> Reason:
         """Start sending requests to the workloads that a fault affects, to their callers, or to both.
 
         If one of these workloads already has an outage, return a ``Reason`` that explains why this fault
@@ -267,7 +278,8 @@ class RunMeasurements(Struct):
         target = fault.target
         routes = self.find_routes(record.run, fault)
         gaps = [route for route in routes if isinstance(route, Reason)]
-        gaps += record.add_traffic(target, [route for route in routes if isinstance(route, RequestSource)])
+        sources = [route for route in routes if isinstance(route, RequestSource)]
+        gaps += record.add_traffic(target, self._with_earlier_uses(sources, fault, tested))
         if outage := next((gap for gap in gaps if gap.code is Code.STEADY_STATE_BROKEN), None):
             return outage
         if gaps:
@@ -275,6 +287,20 @@ class RunMeasurements(Struct):
         if record.causes:  # ahead of the intent, so that a new leader knows that it has lost these requests
             self.write(*record.events(now=True))
         return record.broken_traffic().get(target.id, NO_REASON)
+
+    def _with_earlier_uses(
+        self, sources: Sequence[RequestSource], fault: Fault, tested: Sequence[Subject]
+    ) -> Sequence[RequestSource]:
+        """Add the workloads that the callers' routes were seen to use. Without the ledger, a pass only gets weaker."""
+        if not (tested and any(source.objection for source in sources)):
+            return sources
+        from simian_army.measuring.earlier_uses import read_earlier_uses  # loads the coverage table
+
+        try:
+            uses = read_earlier_uses(self.context.ledger, self.context.event_factory, tested, cluster_of(fault.origin))
+        except LedgerError:
+            return sources
+        return [replace(each, known_uses=each.known_uses.union(uses.get(each.template.probe, ()))) for each in sources]
 
     def find_routes(self, run: Run, fault: Fault) -> list[RequestSource | Reason]:
         """Return the destinations for a fault's test requests, and a reason for each workload that gets none."""
@@ -540,11 +566,12 @@ class RunMeasurements(Struct):
         return now - run.drained >= AFTER_PROXY_PODS
 
     def _review_callers(self, run: MeasuredRun, now: float) -> None:
-        """Stop measuring each caller that has opted out."""
+        """Stop measuring each caller that has opted out, and discard the failures that a scale to zero explains."""
         record = run.record
         if is_due := now >= run.next_opt_in_check:
             run.next_opt_in_check = now + OPT_IN_EVERY
         check = cache(lambda objection: objection())  # a caller's routes share one check
+        ours = {target.group for target in list(run.targets.values())}
         for name, stream in list(record.streams.items()):
             source = stream.source
             failure = record.probes[name].broken
@@ -554,7 +581,7 @@ class RunMeasurements(Struct):
                 if is_due and check(source.objection).code is Code.CALLER_NOT_OPTED_IN:
                     record.stopped[name] = record.streams.pop(name)
                     stream.close()
-            elif why := check(source.objection):
+            elif why := check(source.objection) or (source.find_excuse(ours) if failure else NO_REASON):
                 record.discard(name)
                 self.write(record.unmeasured_event(replace(why, text=f"{failure or source.group}: {why}")))
             elif failure:
@@ -627,7 +654,7 @@ class RunMeasurements(Struct):
         else:
             for target in run.targets:
                 own = record.conclude(run.gap, target) if record.causes else conclusion
-                run.evidence[target] = _measured(record, target, own, run.gap)
+                run.evidence[target] = replace(_measured(record, target, own, run.gap), since=run.baselines.get(target))
         self.write(*record.events(now=True))
         run.conclusion = conclusion
 
@@ -690,8 +717,11 @@ def _measured_after_takeover(
     """Return one fault's evidence from both processes. A route's failure counts against its own workload."""
     own = [each for each in stored if target not in each.unaffected]
     measured = _measured(run.record, target, _with_earlier(conclusion, own, run.gap), run.gap)
-    workloads = {each.probe: each.workload for each in own}
-    probes = [replace(probe, workload=workloads.get(probe.name, "")) for probe in measured.probes]
+    origins = defaultdict(SteadyStateData, {each.probe: each for each in own})
+    probes = [
+        replace(probe, workload=origins[probe.name].workload, path=origins[probe.name].path)
+        for probe in measured.probes
+    ]
     return replace(measured, probes=tuple(probes))
 
 

@@ -12,6 +12,7 @@ from msgspec import Struct, field
 from simian_army.core.events.event import AuditEvent, EventFactory, Phase, Run
 from simian_army.core.events.payloads.results import SteadyStateData
 from simian_army.core.evidence.fault_evidence import ProbeEvidence
+from simian_army.core.model.call_paths import CallPath
 from simian_army.core.model.entities import Target
 from simian_army.core.model.proxy_faults import CallerExposure
 from simian_army.core.model.reasons import NO_REASON, Code, Reason
@@ -39,7 +40,7 @@ from simian_army.results.base.measurements import (
 )
 from simian_army.results.base.run_record import broken_steady_state
 from simian_army.results.base.sent_requests import NO_REQUESTS, RequestTotals, SentRequest, by_second, percentiles
-from simian_army.results.verdict.routes import is_still_slow
+from simian_army.results.verdict.routes import is_still_slow, slowed_or_failed
 
 EVERY = 2.0
 """The interval between a probe's samples, in seconds.
@@ -92,6 +93,7 @@ class SteadyStateRecord(Struct):
     - ``stopped``: the streams of callers that opted out, or pods that left, after they had failed. The failure counts.
     - ``causes``: for each probe of a Service, the faults that could make it fail, identified by target ID. If the probe
       fails, only those faults are reverted and marked as failed.
+    - ``paths``: how a caller's route reaches a target through other workloads, by probe name and target ID.
     - ``timelines``: the timeline of each fault, by its ID. In a run, that is the target's ID.
     - ``is_finishing``: the measurement waits only for the responses to earlier requests, so no new ones are sent.
     """
@@ -106,6 +108,7 @@ class SteadyStateRecord(Struct):
     discarded: dict[str, list[RequestStream]] = field(default_factory=dict)
     stopped: dict[str, RequestStream] = field(default_factory=dict)
     causes: dict[str, frozenset[str]] = field(default_factory=dict)
+    paths: dict[tuple[str, str], CallPath] = field(default_factory=dict)
     timelines: dict[str, FaultTimeline] = field(default_factory=dict)
     stream_type: type[RequestStream] = RequestStream
     is_finishing: bool = False
@@ -147,7 +150,7 @@ class SteadyStateRecord(Struct):
         """Start sending requests to the Services that a fault affects.
 
         Return a reason for each Service that cannot be measured. Its code is ``STEADY_STATE_BROKEN`` if the route
-        can be reached, but has an outage.
+        can be reached, but has an outage. An indirect route may fail for any reason, so it is only left out.
         """
         named = self._by_name(sources)
         gaps = list[Reason]()
@@ -161,17 +164,39 @@ class SteadyStateRecord(Struct):
                 self.probes[name] = ProbeRecord(stream.source.template)
                 self._add("before", _answer(stream.source, stream.history))
                 self.streams[name] = stream
-            elif baseline.has_succeeded(stream) and baseline.has_outage(stream) and not self._has_allowance():
-                gaps.append(Reason(Code.STEADY_STATE_BROKEN, ALREADY_FAILING.format(stream.last_failure)))
-            elif baseline.has_only_server_errors(stream) and not self._has_allowance():
-                why = f"no test request succeeded ({stream.last_failure}); {WITHOUT_REQUESTS}"
-                gaps.append(Reason(Code.STEADY_STATE_BROKEN, ALREADY_FAILING.format(why)))
             else:
-                why = stream.last_failure or f"{name}: requests are being rate-limited"
-                gaps.append(Reason(Code.BASELINE_FAILED, f"the baseline failed ({why}); {BASELINE_HINT}"))
+                gaps.append(self._describe_baseline(stream))
         for name in named.keys() & self.streams.keys():
             self.causes[name] |= {target.id}
+            self._add_path(target, named[name])
         return gaps
+
+    def _describe_baseline(self, stream: RequestStream) -> Reason:
+        """Return why a route whose baseline is unhealthy is not measured, or forbids the fault."""
+        outage = ""
+        if baseline.has_succeeded(stream) and baseline.has_outage(stream):
+            outage = stream.last_failure
+        elif baseline.has_only_server_errors(stream):
+            outage = f"no test request succeeded ({stream.last_failure}); {WITHOUT_REQUESTS}"
+
+        source = stream.source
+        if outage and source.path and source.path.is_indirect:
+            return Reason(Code.ROUTE_FAILING, f"a route was already failing, and is left out ({stream.last_failure})")
+        if outage and not self._has_allowance():
+            return Reason(Code.STEADY_STATE_BROKEN, ALREADY_FAILING.format(outage))
+        why = stream.last_failure or f"{source.template.probe}: requests are being rate-limited"
+        return Reason(Code.BASELINE_FAILED, f"the baseline failed ({why}); {BASELINE_HINT}")
+
+    def _add_path(self, target: Target, source: RequestSource) -> None:
+        """Record how a route reaches a target. If the run's faults share it, all paths must agree on a stand-in."""
+        name = source.template.probe
+        if source.path and source.path.via:
+            self.paths[name, target.id] = source.path
+        stream = self.streams[name]
+        shared = stream.source
+        if shared.path and shared.accountable != source.accountable:
+            shared = replace(shared, path=replace(shared.path, stands_in_for=""))
+        stream.source = replace(shared, known_uses=shared.known_uses | source.known_uses)
 
     def _has_allowance(self) -> bool:
         """Return True if a fault's allowance covered any of the baseline that has just been measured."""
@@ -326,6 +351,8 @@ class SteadyStateRecord(Struct):
             )
             if stream := streams.get(result.probe):
                 probe = with_requests(probe, stream, self.timelines.get(target))
+                probe = _with_path(probe, self.paths.get((result.probe, target)), stream.source.accountable)
+                probe = replace(probe, known_uses=tuple(sorted(stream.source.known_uses)))
             evidence.append(probe)
         return tuple(evidence)
 
@@ -354,7 +381,8 @@ class SteadyStateRecord(Struct):
             return []
         routes = defaultdict[str, list[CallerExposure]](list)
         for stream in (*self.callers_of(target), *self.discarded.get(target, ())):
-            routes[stream.source.group].append(judge_exposure(stream.source.group, list(stream.history), timeline))
+            for caller in dict.fromkeys((stream.source.group, stream.source.accountable)):
+                routes[caller].append(judge_exposure(caller, list(stream.history), timeline))
         callers = [combine_routes(caller_routes) for caller_routes in routes.values()]
 
         streams = list(self.streams.items())
@@ -426,10 +454,25 @@ class SteadyStateRecord(Struct):
         return min((record.broken_at for record in self.required_probes() if record.broken_at), default=None)
 
     def decided_by(self, probe: str) -> list[str]:
-        """Return the targets whose faults end if a Service's probe fails. Measured callers outrank bare connections."""
+        """Return the targets whose faults end if a Service's probe fails. Known use outranks bare connections."""
         stream = self.streams.get(probe)
         only_connects = stream is not None and stream.source.unit == "connections"
-        return [target for target in self.causes.get(probe, ()) if not (only_connects and self.callers_of(target))]
+        return [
+            target for target in self.causes.get(probe, ()) if not (only_connects and self._is_outranked(probe, target))
+        ]
+
+    def _is_outranked(self, probe: str, target: str) -> bool:
+        """Return True if a caller's route may judge a fault instead of the connections to a workload's Service."""
+        callers = self.callers_of(target)
+        if not self.probes[probe].has_outage:  # by then, a route may have shown that it uses the workload
+            return bool(callers)
+        workload = self.streams[probe].source.group
+        for stream in callers:
+            route = with_requests(ProbeEvidence(stream.source.template.probe), stream, self.timelines.get(target))
+            # The verdict has the last word, so the first failed request is enough to let the fault continue.
+            if workload in stream.source.known_uses or route.failures or slowed_or_failed(route):
+                return True
+        return False
 
     def required_probes(self, target: str = "") -> list[ProbeRecord]:
         """Return the probes that can fail the fault on this target, or else any of the run's faults."""
@@ -581,7 +624,9 @@ class SteadyStateRecord(Struct):
         if probe not in self.causes or stream is None:
             return SteadyStateData()
         unaffected = sorted(set(self.timelines).difference(self.decided_by(probe)))
-        return SteadyStateData(is_test_traffic=True, workload=stream.source.group, unaffected=unaffected)
+        source = stream.source
+        path = source.path if source.path and source.path.is_indirect else None
+        return SteadyStateData(is_test_traffic=True, workload=source.accountable, unaffected=unaffected, path=path)
 
     def conclusion_event(self, conclusion: Conclusion, runs: Sequence[str] = ()) -> AuditEvent:
         """Return the ledger event (CONCLUDED) that records whether the steady state held.
@@ -665,6 +710,14 @@ class SteadyStateRecord(Struct):
 def unknown_steady_state(detail: str) -> Reason:
     """Build the ``Reason`` to report when the steady state cannot be determined because a probe gave no result."""
     return Reason(Code.STEADY_STATE_UNKNOWN, f"the steady state is unknown: {detail}")
+
+
+def _with_path(probe: ProbeEvidence, path: CallPath | None, accountable: str) -> ProbeEvidence:
+    """Return a route's evidence with its path to the target, and with the workload that is ``accountable`` for it."""
+    if path is None:
+        return probe
+    stands_in_for = accountable if accountable == path.stands_in_for else ""
+    return replace(probe, workload=stands_in_for or probe.workload, path=replace(path, stands_in_for=stands_in_for))
 
 
 def _limits(source: RequestSource) -> RouteLimits:

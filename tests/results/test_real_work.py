@@ -272,7 +272,7 @@ def test_only_operators_learn_which_caller_was_not_measured():
     assert PARTLY in Subscription(None, frozenset(Phase), ()).notice_for(outcome, "test").title
 
     for_owner = explain_for_owner(outcome, [WEB])
-    assert "not measured" in for_owner.notes[0]
+    assert "not measured" in for_owner.notes[-1]
     assert "mailer" not in repr(for_owner)
 
 

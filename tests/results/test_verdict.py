@@ -88,8 +88,10 @@ def test_unmeasured_latency_tests_no_workload(restarts, expected):
     assert set(workloads) <= {"not tested", "inconclusive"}
 
 
-@pytest.mark.parametrize(("callers", "expected"), [((), "failed"), ((route(CART),), "passed")])
-def test_refused_connections_yield_to_measured_callers(callers, expected):
+@pytest.mark.parametrize(
+    ("callers", "expected"), [((), "failed"), ((route(CART),), "failed"), ((route(CART, known_uses=(WEB,)),), "passed")]
+)
+def test_refused_connections_yield_to_a_route_that_uses_the_target(callers, expected):
     refused = ProbeEvidence("Service shop/web", WEB, "broken", only_connects=True)
     assert decide(evidence(workload(), CALLER, probes=(refused, *callers))).result == expected
 

@@ -15,6 +15,7 @@ from simian_army.core.evidence.probe_limits import ProbeLimits
 from simian_army.core.evidence.real_work import UserRequests, WorkerProgress
 from simian_army.core.evidence.restart_problems import RestartProblem
 from simian_army.core.evidence.retests import Retest, RetestEvidence
+from simian_army.core.model.call_paths import CallPath
 from simian_army.core.model.kubernetes.pod_problems import WorkloadProblems
 from simian_army.core.model.kubernetes.pods import ContainerExit
 from simian_army.core.model.reasons import NO_REASON, Reason
@@ -26,7 +27,7 @@ Qualifier = Literal["", "lost requests", "not felt", "unmeasured"]
 """The limitation of a pass. Released versions reject any other value, so a new one needs its own field."""
 
 PARTLY_MEASURED = "partly measured"
-"""The qualifier that is shown for a pass that rests only on callers, while a known caller was not measured."""
+"""The qualifier that is shown for a pass whose measurements may have missed the harm to some users."""
 
 type Role = Literal["target", "affected", "caller"]
 """The target's workload (or the target, if it has none), another workload in the blast radius, or a client."""
@@ -117,7 +118,7 @@ class Release(Value, omit_defaults=True):
 
 
 class DependencyRelease(Value):
-    """A ``workload`` that another one calls got a new pod template, at this Unix time after the injection."""
+    """A ``workload`` that a route or probe may use got a new pod template, at this Unix time after the baseline."""
 
     workload: str
     started_at: float
@@ -142,7 +143,7 @@ class WorkloadEvidence(Value, omit_defaults=True):
     - ``unexplained_restart``: describes the restarts, and the gaps in the watch, that may have been or hidden a crash.
     - ``was_restarting``: pods were unready at the end, but only because of containers that restarted before the fault.
     - ``excused_exits``: the exits that did not count as crashes, but that the fault may have caused.
-    - ``dependency_releases``: the releases of its direct dependencies, which are sought only if requests failed.
+    - ``dependency_releases``: the releases on its routes' paths, and of direct dependencies, if requests failed.
     """
 
     name: str
@@ -192,7 +193,8 @@ class VisitEvidence(Value, omit_defaults=True):
 class ProbeEvidence(Value, omit_defaults=True):
     """The result of one steady-state probe, or of the test requests to one route. Tolerated probes are left out.
 
-    - ``workload``: the workload that received the requests; empty for a probe in the configuration.
+    - ``workload``: the workload that the result counts for; empty for a probe in the configuration. That is the
+      ``recipient``, unless its ``path`` to the target makes the route stand in for a direct caller.
     - ``state``: ``broken`` means an outage, such as three failed requests in a row. ``detail`` describes it.
     - ``requests``: the number of HTTP requests; 0 for any other kind of probe.
     - ``shows_delay``: about as many requests as the fault delays were slower by half of its delay, or failed, and
@@ -215,6 +217,8 @@ class ProbeEvidence(Value, omit_defaults=True):
     - ``visits``: set if its requests are the visits of a journey.
     - ``limits``: what a configured probe accepts. ``caveat``: why it may have missed harm.
     - ``deflected``: the redirects and 429s after the baseline. ``only_redirects``: nothing else ever succeeded.
+    - ``known_uses``: the workloads that a caller's route was known to use before the fault.
+    - ``has_other_suspect``: it was disturbed, but a fault on another of its dependencies may have been the cause.
     """
 
     name: str
@@ -246,6 +250,19 @@ class ProbeEvidence(Value, omit_defaults=True):
     caveat: str = ""
     deflected: tuple[Deflected, ...] = ()
     only_redirects: bool = False
+    path: CallPath | None = None
+    known_uses: tuple[str, ...] = ()
+    has_other_suspect: bool = False
+
+    @property
+    def recipient(self) -> str:
+        """The workload that received the requests."""
+        return self.path.chain[0] if self.path else self.workload
+
+    @property
+    def is_indirect(self) -> bool:
+        """True if the recipient calls the fault's target only through other workloads."""
+        return self.path is not None and self.path.is_indirect
 
     @property
     def has_gap(self) -> bool:
@@ -274,6 +291,7 @@ class FaultEvidence(Value, omit_defaults=True):
     - ``hold``: the fault's planned duration in seconds.
     - ``has_hidden_callers``: a ``GameDay`` object's fault has callers in other namespaces, which are never measured.
     - ``has_unread_counters``: counters are configured, but the run ended before it had found this fault's.
+    - ``nearby_releases``: the releases in the fault's namespaces, which are sought only if a configured probe failed.
     """
 
     workloads: tuple[WorkloadEvidence, ...]
@@ -302,12 +320,18 @@ class FaultEvidence(Value, omit_defaults=True):
     has_hidden_callers: bool = False
     has_unread_counters: bool = False
     later_harm_began: float | None = None
+    nearby_releases: tuple[DependencyRelease, ...] = ()
 
     @property
     def still_failing(self) -> list[str]:
         """The workloads whose outage had not ended when the measuring did. A configured probe adds the empty name."""
         failing = [probe.workload for probe in self.probes if probe.is_still_failing and probe.state != "held"]
         return failing + [service.workload for service in self.user_requests if service.is_still_failing]
+
+    @property
+    def has_releases(self) -> bool:
+        """True if another user or controller is known to have released anything during the fault."""
+        return bool(self.nearby_releases) or any(each.release or each.dependency_releases for each in self.workloads)
 
     def lost_members(self, workload: WorkloadEvidence) -> tuple[str, ...]:
         """Return the StatefulSet pods that a workload's result is about."""

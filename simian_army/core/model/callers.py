@@ -7,6 +7,7 @@ from enum import StrEnum
 from itertools import islice
 from types import MappingProxyType
 
+from simian_army.core.model.call_paths import CallPaths
 from simian_army.core.model.entities import Target
 from simian_army.core.model.targets import ObjectReference
 from simian_army.core.util.text import counted, join_first
@@ -45,6 +46,11 @@ class CallEvidence(Value):
 
     kind: EvidenceKind = EvidenceKind.WORD
     place: str = "its configuration"
+
+    @property
+    def is_strong(self) -> bool:
+        """True unless the evidence is only a bare word or a shared list of addresses."""
+        return self.kind not in (EvidenceKind.WORD, EvidenceKind.SHARED)
 
     @property
     def restart_objection(self) -> str:
@@ -87,6 +93,7 @@ class KnownCallers(Value):
     - ``unsearched`` describes the optional sources that were not searched, with the remedy.
     - ``indirect`` maps each indirect caller to the next workload on its path. Indirect callers have no veto.
     - ``have_veto`` is True if the fault delays or breaks its callers' requests.
+    - ``paths`` has the calls that test requests follow.
     """
 
     members: Mapping[Caller, Sequence[Target]] = MappingProxyType({})
@@ -94,6 +101,7 @@ class KnownCallers(Value):
     unsearched: Sequence[str] = ()
     indirect: Mapping[str, str] = MappingProxyType({})
     have_veto: bool = False
+    paths: CallPaths = CallPaths()
 
     def targets(self, *, hidden: bool) -> list[Target]:
         """Return the members of either the hidden callers or the others."""

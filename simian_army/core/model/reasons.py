@@ -74,6 +74,8 @@ class Code(StrEnum):
     BASELINE_FAILED = "baseline-failed"
     TOO_MANY_WORKLOADS = "too-many-workloads"
     NO_ROUTE = "no-route"
+    NO_PODS = "no-pods"
+    ROUTE_FAILING = "route-failing"  # an indirect caller's route had an outage before the fault
     CALLER_NOT_OPTED_IN = "caller-not-opted-in"
     CALLER_DISTURBED = "caller-disturbed"  # written only by earlier releases, for a shared failure
 

@@ -60,6 +60,8 @@ class PodEvidence(Value):
 
     ``without_ready_pod`` has the workloads, including callers, that had no ready pod at some time.
     ``reverted_at`` is the Unix time at which the fault's revert began, and ``since`` the second of its injection.
+    ``rolled_out`` has the workloads that our own faults gave a new pod template meanwhile, and ``scaled_to_zero`` the
+    Unix time at which each caller was stopped by another user or controller.
     """
 
     report: PodReport | None = None
@@ -73,6 +75,8 @@ class PodEvidence(Value):
     refused_evictions: tuple[str, ...] = ()
     caller_owners: Mapping[str, Sequence[str]] = {}
     since: datetime | None = None
+    rolled_out: frozenset[str] = frozenset()
+    scaled_to_zero: Mapping[str, float] = {}
 
 
 class RealWork(Value):

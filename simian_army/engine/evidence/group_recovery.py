@@ -60,14 +60,14 @@ class GroupRecoveryCheck(Struct):
 
     Some targets, such as nodes, have no health check of their own, so only their affected groups are awaited.
 
-    - ``discount_restarting``: returns a group's health, without the pods that a fault's recovery need not wait for.
+    - ``correct_health``: returns a group's health, corrected by what the watch of a fault's pods has seen.
     - ``is_reverting``: returns True while reverts are running. Reverts take priority over health checks.
     """
 
     context: MeasureContext
     health: Callable[[Target], Health]
     groups_health: GroupsHealth
-    discount_restarting: Callable[[Key, str, Health], Health]
+    correct_health: Callable[[Key, str, Health], Health]
     is_reverting: Callable[[], bool]
     _checking: bool = False
     _closed: bool = False
@@ -211,8 +211,8 @@ class GroupRecoveryCheck(Struct):
 
     def _check_target(self, pending: RecoveringFault, health: Health, reach: Mapping[str, Health]) -> EndedFault | None:
         """Call ``_check_fault``, after adding the fault kind's own check of its target to the group's ``health``."""
-        health = self.discount_restarting(pending.key, pending.fault.target.group, health)
-        reach = {name: self.discount_restarting(pending.key, name, group) for name, group in reach.items()}
+        health = self.correct_health(pending.key, pending.fault.target.group, health)
+        reach = {name: self.correct_health(pending.key, name, group) for name, group in reach.items()}
         options = self.context.kinds.options.get(pending.fault.kind)
         if options is None or options.observe_recovery is None:
             return self._check_fault(pending, health, reach)

@@ -2,16 +2,12 @@
 
 from __future__ import annotations
 
-from collections.abc import Collection, Container, Iterable, Iterator, Sequence
-from contextlib import suppress
-from datetime import datetime, timedelta
+from collections.abc import Container, Iterable, Sequence
+from datetime import timedelta
 
-from simian_army.core.evidence.fault_evidence import DependencyRelease, Release, WorkloadEvidence
+from simian_army.core.evidence.fault_evidence import Release
 from simian_army.core.model.entities import Health, Target
-from simian_army.core.model.kubernetes.pods import PodSource, template_of
-from simian_army.core.util.clock import Clock
-from simian_army.core.util.errors import PlatformError
-from simian_army.core.util.values import replace
+from simian_army.core.model.kubernetes.pods import template_of
 from simian_army.engine.evidence.pod_exits import Injection
 from simian_army.engine.evidence.pod_history import PodHistory, WorkloadHistory
 
@@ -21,8 +17,11 @@ REPLACED_WITHIN = timedelta(seconds=10)
 IN_FLIGHT = timedelta(seconds=3)
 """How long before we see a pod start or leave it can fail a request: requests take up to 2 s, and watches lag."""
 
-SEARCH_SECONDS = 10.0
-"""The time after which no further dependency is read, so that a slow API server cannot hold back a failure."""
+STATUS_LAG = timedelta(seconds=60)
+"""How long after a revert a DaemonSet's status may still leave out the node that has come back.
+
+Neither the DaemonSet's generation nor any timestamp shows whether its controller has seen the node since.
+"""
 
 
 def find_release(
@@ -70,36 +69,12 @@ def find_release(
     return Release((min(changes) - IN_FLIGHT).timestamp() if changes else None)
 
 
-def find_dependency_releases(  # noqa: PLR0913 - the source and the clock are arguments
-    source: PodSource,
-    clock: Clock,
-    workloads: Sequence[WorkloadEvidence],
-    *,
-    callers: Collection[str],
-    since: datetime,
-    only_in: str,
-) -> tuple[WorkloadEvidence, ...]:
-    """Return a fault's workloads, and add to the ``callers`` among them which of their dependencies were released.
-
-    A dependency that cannot be read is left out, and so is one outside the namespace ``only_in``, if that is set.
-    """
-    deadline = clock.monotonic() + SEARCH_SECONDS
-    # The watch knows more about the fault's own workloads, such as which of them we restarted ourselves.
-    starts = {each.name: each.release.started_at if each.release else None for each in workloads}
-
-    def released_dependencies(caller: str) -> Iterator[DependencyRelease]:
-        for name in source.dependencies(caller, only_in):
-            if name not in starts and clock.monotonic() < deadline:
-                starts[name] = None
-                with suppress(PlatformError):
-                    starts[name] = source.release_start(name, since)
-            if started_at := starts.get(name):
-                yield DependencyRelease(name, started_at)
-
-    return tuple(
-        replace(each, dependency_releases=tuple(released_dependencies(each.name))) if each.name in callers else each
-        for each in workloads
-    )
+def find_scale_to_zero(history: WorkloadHistory, health: Health | None) -> float | None:
+    """Return the Unix time from which a workload may have lost requests because it was scaled to zero, if it was."""
+    left = [pod.leaving for pod in history.pods.values() if pod.leaving]
+    if health is None or health.whole is None or health.wanted or not left:
+        return None
+    return (max(left) - IN_FLIGHT).timestamp()
 
 
 def lacks_replacement(history: WorkloadHistory, removed: Sequence[PodHistory], injection: Injection) -> bool:

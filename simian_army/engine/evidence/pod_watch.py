@@ -26,14 +26,14 @@ from simian_army.core.model.kubernetes.pods import (
     pod_group,
 )
 from simian_army.core.model.reasons import NO_REASON, Code, Reason
-from simian_army.core.model.targets import endpoints_of, is_harmed
+from simian_army.core.model.targets import endpoints_of, group_as_target, is_harmed
 from simian_army.core.util.errors import Forbidden, PlatformError
 from simian_army.core.util.text import join_first
 from simian_army.core.util.values import replace
 from simian_army.engine.evidence.diagnosis import TIME_LIMIT, Diagnosis
 from simian_army.engine.evidence.findings import Findings, Key, PodEvidence
 from simian_army.engine.evidence.liveness import read_liveness_kills
-from simian_army.engine.evidence.other_changes import find_release, is_complete
+from simian_army.engine.evidence.other_changes import STATUS_LAG, find_release, find_scale_to_zero, is_complete
 from simian_army.engine.evidence.pod_history import WorkloadHistory
 from simian_army.engine.evidence.pod_rules import (
     Circumstances,
@@ -128,7 +128,8 @@ class PodWatch(Struct):
             self.await_last_lists(ended.key)
         if ended.went_as_planned:
             self.find_scale_ins(ended.key, self.groups_health)
-        return replace(findings, pods=self.read_evidence(ended.key, ended.fault.target.platform))
+        pods = self.read_evidence(ended.key, ended.fault.target.platform)
+        return replace(findings, pods=replace(pods, scaled_to_zero=self._find_scaled_to_zero(ended.key, pods)))
 
     def release(self, tracked: TrackedFault) -> None:
         self.forget(tracked.key)
@@ -311,14 +312,16 @@ class PodWatch(Struct):
             watched = self._faults.get(key)
             return watched is not None and any(crash.fails for crash in self._crashes(watched))
 
-    def discount_restarting(self, key: Key, group: str, health: Health) -> Health:
-        """Return a workload's health, without the pods that its recovery from this fault need not wait for."""
+    def correct_health(self, key: Key, group: str, health: Health) -> Health:
+        """Return a workload's health, corrected for the pods that its recovery must wait for, or need not."""
         watched = self._faults.get(key)
         history = watched.histories.get(group) if watched else None
-        if not (watched and history and history.restarted):
+        if not (watched and history):
             return health
         with self._lock:
-            return discount_restarting(health, history, self._circumstances(watched))
+            if health.whole and self._may_have_old_status(watched, group):
+                return replace(health, whole=False, detail=f"{health.detail}, but a removed pod has not been replaced")
+            return discount_restarting(health, history, self._circumstances(watched)) if history.restarted else health
 
     def is_diagnosing(self, key: Key, late: Collection[str]) -> bool:
         """Record the problems of the workloads that crashed or are ``late``. Return True while their Events are due."""
@@ -373,6 +376,15 @@ class PodWatch(Struct):
             watched = self._faults.get(key)
             return watched is not None and caller in self._hit_by_own_run(watched)
 
+    def has_other_suspect(self, key: Key, workload: str) -> bool:
+        """Return True if a fault of any run, on other workloads than this fault's, may have disturbed a workload."""
+        with self._lock:
+            watched = self._faults.get(key)
+            if watched is None:
+                return False
+            others = [other for other in self._overlapping(watched) if other.groups != watched.groups]
+            return any(other.may_harm(workload) and not other.held.fault.restart_for for other in others)
+
     def suspects(self, key: Key, workload: str, *, at_any_time: bool = False) -> list[Suspect]:
         """Return the fault with this key, followed by the other runs' faults that may be making a workload fail now.
 
@@ -392,7 +404,7 @@ class PodWatch(Struct):
                     continue
                 # We cannot tell which workloads depend on a cloud resource or a proxy, so any fault on those counts.
                 is_elsewhere = is_caller and fault.target.platform not in self.sources
-                if workload in other.groups or workload in other.involved or is_elsewhere:
+                if other.may_harm(workload) or is_elsewhere:
                     suspects.append(other)
         return [
             Suspect(other.held.run, other.held.fault.target, is_judged=bool(other.finished), injected=other.injected)
@@ -423,6 +435,30 @@ class PodWatch(Struct):
         """Stop watching all pods."""
         for key in list(self._faults):
             self.forget(key)
+
+    def _may_have_old_status(self, watched: WatchedFault, group: str) -> bool:
+        """Return True if a DaemonSet may look complete only because its controller has yet to see the revert."""
+        if watched.reverted is None or not watched.held.fault.hold or group_as_target(group).kind != "daemonset":
+            return False
+        # If the node has really gone, the wait must not make the recovery late.
+        longest = min(STATUS_LAG.total_seconds(), seconds_to_recover(self.context, watched.held.fault) / 2)
+        waited = (self.context.clock.now() - watched.reverted).total_seconds()
+        return waited < longest and watched.lacks_replacement(group)
+
+    def _find_scaled_to_zero(self, key: Key, pods: PodEvidence) -> dict[str, float]:
+        """Return when each caller that now has no replicas lost its pods, unless the fault's own run removed them."""
+        watched = self._faults.get(key)
+        stopped = sorted(pods.callers & pods.without_ready_pod)
+        if watched is None or not stopped:
+            return {}
+        try:
+            health = self.groups_health(next(iter(self.sources)), stopped)
+        except PlatformError:
+            return {}
+        with self._lock:
+            others = set(stopped) - self._hit_by_own_run(watched)
+            times = {group: find_scale_to_zero(watched.histories[group], health.get(group)) for group in others}
+        return {group: at for group, at in times.items() if at is not None}
 
     def _source(self, watched: WatchedFault) -> PodSource:
         """Return the reader of the target's pods or, for a database, of its callers in the fleet's only cluster."""
@@ -641,6 +677,7 @@ class PodWatch(Struct):
             refused_evictions=watched.refusals[:MAX_NAMES],
             caller_owners=watched.caller_owners,
             since=watched.since,
+            rolled_out=frozenset[str]().union(*(other.rolled_out for other in self._overlapping(watched))),
             reverted_at=watched.reverted.timestamp() if watched.reverted else None,
         )
 
@@ -686,7 +723,9 @@ def find_callers(source: PodSource, run: Run, fault: Fault, criteria: PassCriter
     # Tenants can read a GameDay object's result, so it must not name workloads outside their namespace.
     groups = callers.groups - providers
     inside = frozenset(group for group in groups if may_name(group, run.only_in))
-    return replace(callers, groups=inside, outside=groups - inside, indirect=nearest_callers(callers.indirect or {}))
+    paths = callers.paths.restricted(providers, lambda group: may_name(group, run.only_in))
+    indirect = nearest_callers(callers.indirect or {})
+    return replace(callers, groups=inside, outside=groups - inside, indirect=indirect, paths=paths)
 
 
 def affected_groups(fault: Fault) -> frozenset[str]:

@@ -9,6 +9,7 @@ from simian_army.core.events.origin import cluster_of
 from simian_army.core.events.payloads.results import OutcomeData
 from simian_army.core.events.severity import BAD
 from simian_army.core.evidence.fault_evidence import FaultEvidence, Role, WorkloadEvidence
+from simian_army.core.evidence.real_work import UserRequests, WorkerProgress
 from simian_army.core.fault_options import NOBODY
 from simian_army.core.model.callers import callers_of, may_name
 from simian_army.core.model.entities import Fault
@@ -17,8 +18,8 @@ from simian_army.core.model.reasons import Code, Reason
 from simian_army.core.util.errors import LedgerError, PlatformError
 from simian_army.core.util.values import Value, replace
 from simian_army.engine.evidence.earlier_failures import with_earlier_failures
-from simian_army.engine.evidence.findings import CloudEvidence, EndedFault, Findings, PodEvidence, RealWork
-from simian_army.engine.evidence.other_changes import find_dependency_releases
+from simian_army.engine.evidence.findings import CloudEvidence, EndedFault, Findings, Key, PodEvidence, RealWork
+from simian_army.engine.evidence.nearby_releases import ReleaseSearch
 from simian_army.engine.evidence.pod_rules import with_recovery
 from simian_army.engine.evidence.pod_watch import PodWatch
 from simian_army.engine.evidence.shared_failures import SharedFailures
@@ -26,8 +27,9 @@ from simian_army.engine.evidence.tracked_fault import TrackedFault
 from simian_army.engine.extension import Collected
 from simian_army.measuring.run_measurements import MeasureContext, Measured
 from simian_army.results.explain.outcomes import fault_id, outcome_data, outcome_key
+from simian_army.results.verdict.known_use import shows_use
 from simian_army.results.verdict.real_work import with_readiness
-from simian_army.results.verdict.rules import decide, failed_on_requests, waited_too_long
+from simian_army.results.verdict.rules import decide, unexcused_harm, waited_too_long
 
 
 class Verdicts(Value):
@@ -56,7 +58,8 @@ class Verdicts(Value):
         )
         evidence = _with_cloud(evidence, findings.cloud)
         evidence = self._with_shared_failures(tracked, evidence, findings)
-        evidence = self._with_dependency_releases(ended, evidence, pods)
+        evidence = self._with_other_suspects(tracked.key, evidence)
+        evidence = self._with_releases(ended, evidence, findings)
         evidence = self._with_earlier_failures(ended, evidence, pods)
         if findings.unseen_effect:
             evidence = replace(evidence, ending="not as planned", ending_detail=findings.unseen_effect)
@@ -87,6 +90,7 @@ class Verdicts(Value):
         return replace(event, at=ended.at)
 
     def _collect(self, ended: EndedFault, pods: PodEvidence, measured: Measured, work: RealWork) -> Collected:
+        requests = [counted for counted in work.requests if not _was_scaled_to_zero(counted, pods)]
         evidence = replace(
             ended.evidence,
             probes=measured.probes,
@@ -101,13 +105,14 @@ class Verdicts(Value):
             # The harm began no later than this. A game day that knows better revises the outcome.
             later_harm_began=pods.reverted_at if ended.evidence.ending == "for harm" else None,
             refused_evictions=pods.refused_evictions,
-            user_requests=tuple(with_readiness(counted, pods.without_ready_pod) for counted in work.requests),
-            progress=work.progress,
+            user_requests=tuple(with_readiness(counted, pods.without_ready_pod) for counted in requests),
+            progress=tuple(worker for worker in work.progress if not _was_scaled_to_zero(worker, pods)),
             has_unread_counters=bool(work.gap),
         )
         checked_callers = {caller.group for caller in callers_of(ended.fault.target) if not caller.is_hidden}
         report = replace(pods.report, gaps=(*pods.report.gaps, work.gap)) if pods.report and work.gap else pods.report
-        return Collected(evidence, report, pods.callers | measured.callers | work.callers | checked_callers)
+        on_paths = {name for probe in measured.probes if probe.path for name in (probe.recipient, probe.workload)}
+        return Collected(evidence, report, pods.callers | measured.callers | work.callers | checked_callers | on_paths)
 
     def _with_shared_failures(
         self, tracked: TrackedFault, evidence: FaultEvidence, findings: Findings
@@ -122,24 +127,34 @@ class Verdicts(Value):
                 self.shared.note(name, self.pods.suspects(tracked.key, name, at_any_time=True))
         return replace(evidence, shared_failures=self.shared.evidence(tracked.key))
 
-    def _with_dependency_releases(self, ended: EndedFault, evidence: FaultEvidence, pods: PodEvidence) -> FaultEvidence:
-        """If a workload is about to fail on its requests, add the releases of its dependencies and the target's."""
+    def _with_other_suspects(self, key: Key, evidence: FaultEvidence) -> FaultEvidence:
+        """Mark each disturbed route that another fault may have reached, so that it is not taken to use the target."""
+        probes = list(evidence.probes)
+        for index, probe in enumerate(probes):
+            if probe.workload and shows_use(evidence, probe) and self.pods.has_other_suspect(key, probe.recipient):
+                probes[index] = replace(probe, has_other_suspect=True)
+        return replace(evidence, probes=tuple(probes))
+
+    def _with_releases(self, ended: EndedFault, evidence: FaultEvidence, findings: Findings) -> FaultEvidence:
+        """If the fault is about to fail, add the releases that the watch of its pods could not see."""
         read_source = self.pods.sources.get(ended.fault.target.platform)
-        failing = failed_on_requests(evidence)
-        if not (failing and read_source and pods.since) or ended.is_stuck:
+        pods = findings.pods
+        if not (read_source and pods.since and unexcused_harm(evidence)) or ended.is_stuck:
             return evidence
         try:
-            workloads = find_dependency_releases(
-                read_source(),
-                self.context.clock,
-                evidence.workloads,
-                callers={*failing, evidence.workloads[0].name},  # the target passes such errors on to its callers
-                since=pods.since,
-                only_in=ended.run.only_in,
-            )
+            source = read_source()
         except PlatformError:
             return evidence
-        return replace(evidence, workloads=workloads)
+        search = ReleaseSearch(
+            source=source,
+            clock=self.context.clock,
+            baseline=min(pods.since, findings.measured.since or pods.since),
+            injected=pods.since,
+            watched=pods.workloads,
+            ours=pods.rolled_out,
+            only_in=ended.run.only_in,
+        )
+        return search.add_to(evidence)
 
     def _with_member(self, fault: Fault, workloads: Sequence[WorkloadEvidence]) -> tuple[WorkloadEvidence, ...]:
         """Identify the target if it is a StatefulSet's pod that the fault took down, even if no pods could be read."""
@@ -179,6 +194,12 @@ def _workloads(
         workload = with_recovery(workload, recoveries.get(name, "not checked"))
         workloads.append(replace(workload, role=role, connections_delayed=collected.is_delayed.get(name, False)))
     return tuple(workloads)
+
+
+def _was_scaled_to_zero(counter: UserRequests | WorkerProgress, pods: PodEvidence) -> bool:
+    """Return True if a caller's counter says nothing about the fault, because it was stopped before any harm."""
+    stopped_at = pods.scaled_to_zero.get(counter.workload)
+    return stopped_at is not None and (counter.harm_began is None or stopped_at <= counter.harm_began)
 
 
 def _with_cloud(evidence: FaultEvidence, cloud: CloudEvidence) -> FaultEvidence:

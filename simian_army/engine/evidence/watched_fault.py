@@ -175,6 +175,11 @@ class WatchedFault(Struct):
         end = self.reverted or now
         return Period(self.injected, min(end, self.held.end) if self.is_taken_over and self.held.fault.hold else end)
 
+    def may_harm(self, workload: str) -> bool:
+        """Return True if the fault affects a workload, or something that the workload calls at any depth."""
+        is_caller = self.callers is not None and workload in self.callers.paths.workloads
+        return is_caller or workload in self.groups or workload in self.involved
+
     def counts_starts(self, group: str) -> bool:
         """Return True if a container of this workload meets the fault when it starts."""
         is_caller = self.callers is not None and group in self.callers.groups

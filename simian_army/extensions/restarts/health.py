@@ -118,7 +118,7 @@ class CallerHealth(Value):
 
     def _note_failure(self, route: RequestStream, started: float) -> Reason:
         state = self.state
-        caller = route.source.group
+        caller = route.source.accountable
         requests = route.sent_since(started)
         failed = sum(request.has_failed for request in requests)
         detail = f"{failed} of {len(requests)} requests failed ({route.last_failure})"
@@ -127,9 +127,9 @@ class CallerHealth(Value):
 
         # A configured probe names no caller, and the steady state's own rules decide whether it fails the run.
         is_failing = caller and failed and failed >= FAILING_SHARE * len(requests)
-        if not is_failing:
+        if not is_failing or route.source.find_excuse(()):
             return state.note_problem(caller or route.source.template.probe, Symptom.UNCONFIRMED, detail)
-        self.holder.evidence.note_failure(state.held.key, caller)
+        self.holder.evidence.note_failure(state.held.key, route.source.group)
         if self.holder.evidence.pods.is_hit_by_own_run(state.held.key, caller):
             detail += "; another fault may have been the cause"
             return state.note_problem(caller, Symptom.FAILING, detail, is_disturbed=True)

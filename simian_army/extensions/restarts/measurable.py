@@ -5,6 +5,7 @@ from __future__ import annotations
 from collections.abc import Mapping, Sequence
 from functools import partial
 
+from simian_army.core.model.call_paths import CallPaths
 from simian_army.core.model.entities import Decision, Fault, Fix, Target
 from simian_army.core.model.reasons import Code
 from simian_army.core.plugins.protocols import ConfiguredMonkey, Scene
@@ -40,10 +41,10 @@ def opt_in_denial(
 
 
 def route_denials(
-    context: CheckContext, monkey: ConfiguredMonkey, fault: Fault, callers: Sequence[str]
+    context: CheckContext, monkey: ConfiguredMonkey, fault: Fault, paths: CallPaths
 ) -> Mapping[str, Decision]:
-    """Return a denial for each of these callers that would get no test requests. This sends none."""
-    gaps = context.find_unmeasured(callers, partial(allows_fault, context, monkey, fault))
+    """Return a denial for each caller that neither its own routes nor its callers' would measure."""
+    gaps = context.find_unmeasured(paths, partial(allows_fault, context, monkey, fault))
     denied = dict[str, Decision]()
     for group, gap in gaps.items():
         namespace, kind, name = group.split("/", 2)

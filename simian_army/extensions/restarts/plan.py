@@ -42,7 +42,7 @@ class RestartPlan(Value):
     - ``pod_counts``: the number of pods of each caller to restart.
     - ``left_alone``: why each of the other callers must not be restarted.
     - ``limit``: the time allowed for the restarts before the delay, and again for those after it.
-    - ``measured``: the callers that get test requests.
+    - ``measured``: the callers that get test requests, or whose own callers do.
     - ``denials``: why the fault must not start, if it can neither restart nor measure anything.
     """
 
@@ -75,14 +75,15 @@ def plan_restarts(
 ) -> RestartPlan | None:
     """Decide about each of a fault's callers. Return None if the fault restarts no callers.
 
-    ``responding`` names the callers with a route that has succeeded. It is None until requests have been sent.
+    ``responding`` names the callers that a route with a healthy baseline measures. It is None until the baseline.
     """
     fault = scene.fault
     if not (monkey.measures.restart_callers and context.kinds.options[fault.kind].uses_proxy_pods):
         return None
     callers = running_callers(scene)
     groups = [caller.group for caller in callers]
-    unmeasured = dict(route_denials(context, monkey, fault, groups))
+    denials_by_caller = route_denials(context, monkey, fault, scene.callers.paths)
+    unmeasured = {group: denials_by_caller[group] for group in groups if group in denials_by_caller}
     if responding is not None:
         unmeasured = {group: unmeasured.get(group) or baseline_denial() for group in groups if group not in responding}
 

@@ -163,7 +163,7 @@ class RestartState(Struct):
         ]
 
     def _callers_with_routes(self) -> set[str]:
-        return {route.source.group for route in self.routes()}
+        return {caller for route in self.routes() for caller in route.source.workloads}
 
     def _failed_probes(self) -> list[RequestStream]:
         """Return the monkey's HTTP probes that have lost a request since the last eviction."""
@@ -175,7 +175,7 @@ class RestartState(Struct):
         """Check a caller's last requests. Its pool leaves the proxy pods only when they exit, after the restarts."""
         routes = []
         if problem.symptom is Symptom.FAILING:
-            routes = [route for route in self.routes() if route.source.group == problem.caller]
+            routes = [route for route in self.routes() if route.source.accountable == problem.caller]
         elif problem.symptom is Symptom.PROBE_FAILED:
             routes = self._failed_probes()
         return bool(routes) and all(route.has_succeeded_since(route.history[-1].at - CURED_FOR) for route in routes)

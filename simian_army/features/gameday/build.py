@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from collections.abc import Callable, Iterator, Mapping
+from collections.abc import Callable, Iterator, Mapping, Sequence
 from contextlib import ExitStack, closing, contextmanager, suppress
 from datetime import timedelta
 from functools import partial
@@ -21,12 +21,12 @@ from simian_army.core.events.payloads.results import SteadyStateData
 from simian_army.core.evidence.fault_evidence import Release
 from simian_army.core.plugins.discovery import installed
 from simian_army.core.util.errors import SimianError
-from simian_army.engine.evidence.other_changes import SEARCH_SECONDS
+from simian_army.engine.evidence.nearby_releases import SEARCH_SECONDS, namespaces_of
 from simian_army.engine.outbox import Outbox
 from simian_army.features.gameday.alert_watch import AlertWatch
 from simian_army.features.gameday.monitor import SteadyStateMonitor
 from simian_army.features.gameday.running_steps import AlertWatches, SteadyStates
-from simian_army.measuring.sampling import SteadyStateRecord
+from simian_army.measuring.sampling import EVERY, SteadyStateRecord
 from simian_army.platforms.kubernetes.callers import CallerSearch
 from simian_army.platforms.kubernetes.pod_feeds import PodFeeds
 from simian_army.results.base.measurements import Measure
@@ -133,18 +133,21 @@ def open_monitors(context: Context, build: Callable[[ProbeRunner], Mapping[int, 
 
 
 def find_later_releases(
-    context: Context, connected: ConnectedPlatforms | None, fault: FaultRecord
+    context: Context, connected: ConnectedPlatforms | None, fault: FaultRecord, suspects: Sequence[FaultRecord]
 ) -> dict[str, Release]:
-    """Return the releases of a fault's workloads that began after its outcome, when the engine stopped watching them.
+    """Return the releases in a fault's namespaces since its baseline, and those of its workloads since its outcome.
 
-    A workload that cannot be read in time is left out, so that missing evidence excuses no harm. Without ``connected``,
-    this opens its own connection.
+    ``suspects`` are all faults that may be blamed. Whatever cannot be read in time is left out, so missing evidence
+    excuses no harm. Without ``connected``, this opens its own connection.
     """
     evidence = fault.judgement.evidence
     if not (fault.judged and evidence and fault.platform == KUBERNETES):
         return {}
+    # Their own faults may have restarted these, which only the engine's watch can tell from a release.
+    ours = {name for other in suspects for name, each in other.judgement.results.items() if each.role != "caller"}
+    own_workloads = [workload.name for workload in evidence.workloads if workload.name.count("/") == 2]
 
-    releases = dict[str, Release]()
+    starts = dict[str, float | None]()
     deadline = context.clock.monotonic() + SEARCH_SECONDS
     with ExitStack() as connections, suppress(SimianError):
         connected = connected or connect(context.loaded, context.clock, connections)
@@ -152,11 +155,11 @@ def find_later_releases(
         if cluster is None:
             return {}
         pods = PodFeeds(cluster.finder, CallerSearch(cluster.finder, cluster.settings), cluster.checked_pods)
-        for workload in evidence.workloads:
-            if context.clock.monotonic() > deadline:
-                break
-            if workload.name.count("/") != 2:  # a target such as a node, which has no pod template
-                continue
-            if started_at := pods.release_start(workload.name, fault.judged.at):
-                releases[workload.name] = Release(started_at)
-    return releases
+        for namespace in namespaces_of(evidence):
+            if context.clock.monotonic() < deadline:
+                nearby = pods.releases_in(namespace, fault.injected - timedelta(seconds=EVERY))
+                starts |= {name: at for name, at in nearby.items() if name not in ours}
+        for name in own_workloads:
+            if name not in starts and context.clock.monotonic() < deadline:
+                starts[name] = pods.release_start(name, fault.judged.at)
+    return {name: Release(at) for name, at in starts.items() if at}

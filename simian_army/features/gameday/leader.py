@@ -77,7 +77,7 @@ class RunnerDependencies(Value):
     steady_states: SteadyStates = lambda _day, _number: None
     not_reverted: Callable[[], int] = lambda: 0
     alert_watches: AlertWatches = lambda _number: ()
-    find_releases: FindReleases = lambda _fault: {}
+    find_releases: FindReleases = lambda _fault, _suspects: {}
 
 
 type OpenDependencies = Callable[[int | None], AbstractContextManager[RunnerDependencies]]

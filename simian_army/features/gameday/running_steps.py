@@ -71,8 +71,8 @@ step number.
 type AlertWatches = Callable[[int], Sequence[AlertWatch]]
 """A function that creates a watch for each alert that the step with this number expects."""
 
-type FindReleases = Callable[[FaultRecord], Mapping[str, Release]]
-"""A function that returns the releases of a fault's workloads that began after its outcome, by workload."""
+type FindReleases = Callable[[FaultRecord, Sequence[FaultRecord]], Mapping[str, Release]]
+"""A function that returns the releases near a fault that the engine has not seen, given all suspected faults."""
 
 
 class StepExecutor(Protocol):
@@ -137,7 +137,7 @@ class RunningSteps(Struct):
     day: GameDayProgress
     halts: HaltHistory
     alert_watches: AlertWatches = lambda _number: ()
-    find_releases: FindReleases = lambda _fault: {}
+    find_releases: FindReleases = lambda _fault, _suspects: {}
     is_attended: bool = False
     stopped_by: str = ""
     running: list[int] = field(default_factory=list)
@@ -446,10 +446,12 @@ class RunningSteps(Struct):
             self.log.note(self.day, "waiting for the workloads to recover")
         while self._is_recovering():  # only the engine's outcome shows whether a release interfered
             self.clock.wait(self.stop, POLL_INTERVAL)
-        for run, fault in self._suspects():
+        suspects = self._suspects()
+        for run, fault in suspects:
             if fault.outcome != BAD:
                 why = f"the steady state was violated: {self.broken}"
-                self.log.record_bad_outcome(run, fault.target, why, self._broken_at, self.find_releases(fault))
+                releases = self.find_releases(fault, [other for _, other in suspects])
+                self.log.record_bad_outcome(run, fault.target, why, self._broken_at, releases)
 
     def _is_recovering(self) -> bool:
         """Return True if a step's outcome is still due, and the game day has been neither stopped nor halted."""

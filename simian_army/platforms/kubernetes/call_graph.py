@@ -75,6 +75,25 @@ class CallGraph(Struct):
                     queue.append(caller)
         return next_hops
 
+    def upstream_calls(self, services: Collection[ServiceName], direct: Collection[str]) -> dict[str, list[str]]:
+        """Map these Services' ``direct`` callers, and theirs in turn, to the callers for which the evidence is strong.
+
+        Raises:
+            PlatformError: a caller's Services could not be listed.
+        """
+        callers: dict[str, list[str]] = {}
+        queue = deque(direct)
+        while queue:
+            group = queue.popleft()
+            if group in callers:
+                continue
+            own_services = self._services_of(group)
+            is_backend = not set(services).isdisjoint(own_services)
+            calls = () if is_backend else self._calls_to(own_services)
+            callers[group] = sorted({caller for caller, evidence in calls if evidence.is_strong} - {group})
+            queue += callers[group]
+        return callers
+
     def called_services(self, group: str, *, on_any_evidence: bool = False) -> list[ServiceName]:
         """Return the Services that a workload calls. A bare word or a shared list of addresses is weak evidence."""
         namespace = group.partition("/")[0]
@@ -88,8 +107,8 @@ class CallGraph(Struct):
 
         called = list[ServiceName]()
         for service in sorted(candidates):
-            kinds = {evidence.kind for caller, evidence in self._calls_to([service]) if caller == group}
-            if kinds if on_any_evidence else kinds - {EvidenceKind.WORD, EvidenceKind.SHARED}:
+            calls = [evidence for caller, evidence in self._calls_to([service]) if caller == group]
+            if any(on_any_evidence or evidence.is_strong for evidence in calls):
                 called.append(service)
         return called
 

@@ -13,6 +13,7 @@ from typing import cast
 
 from msgspec import Struct, field
 
+from simian_army.core.model.call_paths import CallPaths
 from simian_army.core.model.entities import Json, Target
 from simian_army.core.model.kubernetes.pods import Callers
 from simian_army.core.model.targets import endpoints_of
@@ -66,14 +67,17 @@ class CallerSearch(Struct):
         evidence = graph.callers(services, hosts)
         try:
             indirect = graph.indirect_callers(services, evidence)
+            upstream = graph.upstream_calls(services, evidence)
         except PlatformError:  # not a gap, which would deny the fault: indirect callers have no veto
             indirect = None
+            upstream = {}
         return Callers(
             groups=frozenset(evidence),
             gaps=_labelled([*gaps, *graph.dependents.gaps, *graph.index.gaps]),
             evidence=evidence,
             unsearched=tuple(sorted(graph.index.unsearched)),
             indirect=indirect,
+            paths=CallPaths(frozenset(evidence), upstream),
         )
 
     def providers(self, service: Json) -> set[str]:

@@ -34,7 +34,7 @@ from simian_army.platforms.kubernetes.metadata import Entry, Meta
 from simian_army.platforms.kubernetes.owners import Owners
 from simian_army.platforms.kubernetes.pod_states import STATE_FIELDS, pod_state
 from simian_army.platforms.kubernetes.preemptions import find_preemptions
-from simian_army.platforms.kubernetes.releases import read_release_start
+from simian_army.platforms.kubernetes.releases import read_release_start, read_releases
 from simian_army.platforms.kubernetes.request import Call
 from simian_army.platforms.kubernetes.target_reads import CheckedPods
 from simian_army.platforms.kubernetes.warning_events import with_events
@@ -107,6 +107,12 @@ class PodFeeds(Struct):
         lead = self._clock_lead()
         start = read_release_start(self.finder, group, self._filtered_list(group), since + lead)
         return (start - lead).timestamp() if start else None
+
+    def releases_in(self, namespace: str, since: datetime) -> Mapping[str, float]:
+        """Return the ``release_start`` of each workload in a namespace that has one."""
+        lead = self._clock_lead()
+        starts = read_releases(self.finder, Call("list", POD, namespace), since + lead)
+        return {group: (start - lead).timestamp() for group, start in starts.items()}
 
     def preemptions(self, groups: Collection[str], since: datetime, only_in: str) -> Sequence[Preemption]:
         """Return the preemptions by the pods that these workloads have created since a fault began."""

@@ -8,6 +8,7 @@ from datetime import datetime, timedelta
 
 from simian_army.core.model.kubernetes.pods import template_of
 from simian_army.core.util.errors import Forbidden
+from simian_army.core.util.grouping import group_by
 from simian_army.core.util.values import replace
 from simian_army.platforms.kubernetes.facts import items_at
 from simian_army.platforms.kubernetes.finder import Finder
@@ -23,19 +24,31 @@ def read_release_start(finder: Finder, group: str, list_pods: Call, since: datet
     Raises:
         Forbidden, PlatformError: the workload's pods or ReplicaSets cannot be listed.
     """
+    return read_releases(finder, list_pods, since, workload_kind=group.split("/")[1]).get(group)
+
+
+def read_releases(finder: Finder, list_pods: Call, since: datetime, workload_kind: str = "") -> dict[str, datetime]:
+    """Return the ``read_release_start`` of each workload that has one, among those of the listed pods.
+
+    Raises:
+        Forbidden, PlatformError: the pods or ReplicaSets cannot be listed.
+    """
     pods = finder.lists.collect(list_pods, lambda entry: entry, STATE_FIELDS)
-    revisions = _list_revisions(finder, group, list_pods)
+    revisions = _list_revisions(finder, workload_kind, list_pods)
 
     owners = finder.owners()
     owners.learn([*revisions, *(pod.metadata for pod in pods)])
-    own_revisions = [meta for meta in revisions if owners.family(meta).group == group]
-    own_pods = [pod for pod in pods if owners.family(pod.metadata).group == group]
-    return _release_start(own_revisions, own_pods, since)
+    revisions_of = group_by(revisions, lambda meta: owners.family(meta).group)
+    pods_of = group_by(pods, lambda pod: owners.family(pod.metadata).group)
+    releases = dict[str, datetime]()
+    for group in {*revisions_of, *pods_of} - {""}:
+        if start := _release_start(revisions_of.get(group, ()), pods_of.get(group, ()), since):
+            releases[group] = start
+    return releases
 
 
-def _list_revisions(finder: Finder, group: str, list_pods: Call) -> list[Meta]:
+def _list_revisions(finder: Finder, workload_kind: str, list_pods: Call) -> list[Meta]:
     """List the objects that controllers create for each pod template. They have the labels of its pods."""
-    workload_kind = group.split("/")[1]
     call = replace(list_pods, partial=True)
     revisions = list[Entry]()
     if workload_kind not in ("StatefulSet", "DaemonSet"):

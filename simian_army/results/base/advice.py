@@ -9,6 +9,10 @@ from simian_army.core.util.printed_commands import SHELL_COMMANDS, simian
 from simian_army.core.util.text import join_first
 from simian_army.results.base.explanation import Advice
 
+TO_PROVE_USE = Advice(
+    "For a plain pass, list the workload in a journey, or show with a latency fault that a route uses it"
+)
+
 TO_MEASURE = Advice(
     "To measure what users see, use test requests on Kubernetes, `load_balancer_metrics` on AWS, or an `http` probe"
 )

@@ -23,11 +23,18 @@ from simian_army.core.model.outbound_ports import describe_port
 from simian_army.core.model.reasons import Code
 from simian_army.core.util.text import join_first
 from simian_army.core.util.values import Value, replace
-from simian_army.results.base.advice import TO_MEASURE, to_finish_revert, to_measure_callers, to_record_cause
+from simian_army.results.base.advice import (
+    TO_MEASURE,
+    TO_PROVE_USE,
+    to_finish_revert,
+    to_measure_callers,
+    to_record_cause,
+)
 from simian_army.results.base.explanation import UNKNOWN, Advice, Explanation
 from simian_army.results.base.phrases import LOSSES, FaultWords, duration_text, name_list, short_names, workload_names
 from simian_army.results.base.result import sentence, worst_qualifier
 from simian_army.results.base.run_record import ROLLOUT
+from simian_army.results.explain.call_chains import chain_notes, routes_for_owner
 from simian_army.results.explain.cause_advice import advice_for, advice_for_user_errors, to_end_outage
 from simian_army.results.explain.causes import restarted_callers
 from simian_army.results.explain.cloud_causes import cloud_notes, to_declare_callers
@@ -39,11 +46,13 @@ from simian_army.results.explain.user_impact import (
     NOT_MEASURED,
     describe_counter_gaps,
     describe_unmeasured_callers,
+    describe_unproven_routes,
     describe_users,
     distinct_probes,
     totals_of,
 )
 from simian_army.results.explain.workload_notes import retest_notes, side_effect_notes
+from simian_army.results.verdict.known_use import unmeasured_callers, unproven_routes
 from simian_army.results.verdict.outbound import (
     cut_route,
     describe_pass,
@@ -51,7 +60,7 @@ from simian_army.results.verdict.outbound import (
     needs_optional_dependency,
     outbound_notes,
 )
-from simian_army.results.verdict.real_work import failing_services, stalled_workers, unmeasured_callers
+from simian_army.results.verdict.real_work import failing_services, stalled_workers
 from simian_army.results.verdict.real_work_notes import annotation_notes
 from simian_army.results.verdict.rules import counter_gaps, waited_too_long
 
@@ -173,6 +182,7 @@ class _Outcome(Value):
         kind = self._kind()
         explanation = self._with_continuing_outage(self._explain(kind), kind)
         notes = [*explanation.notes, *retest_notes(self.results, with_reasons=self.owned is None)]
+        notes += chain_notes(self.evidence, None if self.owned is None else self.results)
         notes += annotation_notes(self._visible_evidence)
         events = self.data.pods.events if self.data.pods else ()
         notes += excuse_notes([event for event in events if self.owned is None or event.group in self.results])
@@ -311,6 +321,9 @@ class _Outcome(Value):
         start = harm.value.format(workloads=workloads)
         if harm is _Harm.RESTART and self.data.coded_detail.code is Code.RESTART_HARM:
             return f"{start} after the run restarted its pods."
+        broken = [probe for probe in self.evidence.probes if probe.state == "broken" and probe.workload in self.results]
+        if harm is _Harm.REQUESTS and broken and all(probe.recipient != probe.workload for probe in broken):
+            start = f"Requests through {workloads} failed"
         if harm is _Harm.LATE and self.data.limit:
             start += f" within {duration_text(self.data.limit)}"
             if workloads == fault.subject and fault.kind in LOSSES:
@@ -360,7 +373,7 @@ class _Outcome(Value):
         """Return True if a dependency was released in another namespace than the target's."""
         namespace = self._target.partition("/")[0]
         releases = [release for each in self.evidence.workloads for release in each.dependency_releases]
-        return not all(may_name(release.workload, namespace) for release in releases)
+        return not all(may_name(release.workload, namespace) for release in (*releases, *self.evidence.nearby_releases))
 
     def _outbound_pass(self) -> Explanation:
         evidence = self.evidence
@@ -394,22 +407,41 @@ class _Outcome(Value):
         """Explain a pass without lost requests, with whatever was not measured."""
         is_unmeasured = self.owned is None and self.data.qualifier == "unmeasured"
         if gaps := self._counter_gaps():
-            visible = [name for name in gaps if self.owned is None or name in self.results]
-            return Explanation(headline, notes=(sentence(describe_counter_gaps(visible)),))
+            return Explanation(headline, notes=(sentence(describe_counter_gaps(self._visible(gaps))),))
         if self._is_partly_measured():
-            callers = [name for name in unmeasured_callers(self.evidence) if self.owned is None or name in self.results]
-            steps = (to_measure_callers(),) if self.owned is None else ()
-            return Explanation(headline, next=steps, notes=(sentence(describe_unmeasured_callers(callers)),))
+            return self._explain_partial_pass(headline)
         return Explanation(headline, next=(TO_MEASURE,) if is_unmeasured else ())
+
+    def _explain_partial_pass(self, headline: str) -> Explanation:
+        """Explain a pass that rests on routes which may not use the workload, or on only some of its callers."""
+        notes = list[str]()
+        steps = list[Advice]()
+        workloads = self._partly_measured() or [self._target]
+        if unproven := unproven_routes(self.evidence, workloads):
+            notes.append(describe_unproven_routes(self._visible(unproven), workloads))
+            steps.append(TO_PROVE_USE)
+        unmeasured = unmeasured_callers(self.evidence)
+        if unmeasured or not unproven:
+            notes.append(describe_unmeasured_callers(self._visible(unmeasured)))
+            steps += [to_measure_callers()] if self.owned is None else []
+        return Explanation(headline, next=tuple(steps), notes=tuple(map(sentence, notes)))
+
+    def _visible(self, workloads: Sequence[str]) -> list[str]:
+        return [name for name in workloads if self.owned is None or name in self.results]
 
     def _counter_gaps(self) -> Sequence[str]:
         if self.owned is None:
             return self.data.counter_gaps
         return counter_gaps(self.evidence, [name for name, result in self.results.items() if result.is_partly_measured])
 
+    def _partly_measured(self) -> list[str]:
+        """Return the workloads whose pass is only partly measured, without the callers if there are others."""
+        names = [name for name, result in self.results.items() if result.is_partly_measured]
+        return [name for name in names if self.results[name].role != "caller"] or names
+
     def _is_partly_measured(self) -> bool:
         if self.owned is None:
-            return bool(self.data.unmeasured_callers)
+            return bool(self.data.unmeasured_callers or self.data.unproven_routes)
         return any(result.is_partly_measured for result in self.results.values())
 
     def _pass_headline(self, passed: Sequence[str]) -> str:
@@ -461,7 +493,7 @@ class _Outcome(Value):
             return self.evidence
         return replace(
             self.evidence,
-            probes=tuple(probe for probe in self.evidence.probes if probe.workload in self.results),
+            probes=routes_for_owner(self.evidence.probes, self.results),
             user_requests=tuple(service for service in self.evidence.user_requests if service.workload in self.results),
             progress=tuple(worker for worker in self.evidence.progress if worker.workload in self.results),
         )

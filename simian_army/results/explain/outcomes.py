@@ -11,6 +11,7 @@ from simian_army.core.events.payloads.faults import IntentData
 from simian_army.core.events.payloads.results import REVISED, OutcomeData
 from simian_army.core.events.severity import BAD, CLEAN, INCONCLUSIVE, is_bad_outcome
 from simian_army.core.evidence.fault_evidence import (
+    DependencyRelease,
     FaultEvidence,
     Release,
     ResultKind,
@@ -24,6 +25,7 @@ from simian_army.core.model.reasons import Code
 from simian_army.core.util.values import replace
 from simian_army.results.base.result import EXIT_CODES
 from simian_army.results.explain.causes import find_causes
+from simian_army.results.verdict.known_use import revealed_uses
 from simian_army.results.verdict.rules import decide
 
 OUTCOMES: Mapping[ResultKind, str] = {"passed": CLEAN, "failed": BAD, "inconclusive": INCONCLUSIVE}
@@ -49,6 +51,8 @@ def outcome_data(evidence: FaultEvidence) -> OutcomeData:
         lost_at_shutdown=verdict.lost_at_shutdown,
         unmeasured_callers=verdict.unmeasured_callers,
         counter_gaps=verdict.counter_gaps,
+        unproven_routes=verdict.unproven_routes,
+        route_uses={} if verdict.result == "inconclusive" else revealed_uses(evidence),
         evidence=evidence,
         unrecovered=sorted(other.name for other in others if other.role == "affected" or other.recovery == "late"),
         failed_callers=failed_callers,
@@ -106,8 +110,7 @@ def later_harm_event(  # noqa: PLR0913 - the fault, and the harm
 ) -> AuditEvent:
     """Return a fault's outcome after a game day found harm, whether or not the engine has recorded one.
 
-    ``began`` is the Unix time at which the harm did. ``releases`` has those that followed the engine's outcome, by
-    workload.
+    ``began`` is the Unix time at which the harm did. ``releases`` has those that the engine has not seen, by workload.
 
     Raises:
         LedgerError: the ledger cannot be read.
@@ -116,7 +119,8 @@ def later_harm_event(  # noqa: PLR0913 - the fault, and the harm
     def add_harm(evidence: FaultEvidence) -> FaultEvidence:
         later = releases or {}
         workloads = tuple(replace(each, release=each.release or later.get(each.name)) for each in evidence.workloads)
-        return replace(evidence, workloads=workloads, later_harm=harm, later_harm_began=began)
+        nearby = tuple(DependencyRelease(name, each.started_at) for name, each in later.items() if each.started_at)
+        return replace(evidence, workloads=workloads, nearby_releases=nearby, later_harm=harm, later_harm_began=began)
 
     if judged := read_outcome(ledger, run, target):
         return revise(factory, judged, "later", add_harm)

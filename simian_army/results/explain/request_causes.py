@@ -45,6 +45,8 @@ LASTING = 10.0
 SLOW_MS = 500
 """An error response counts as a hang if it took this much longer than usual, as when the caller's timeout expired."""
 
+_CALLERS_OWN = (CauseCode.STALE_ADDRESS, CauseCode.DEPENDENCY_HANG)
+
 
 class _Errors(Value):
     """One kind of failure on one route. ``providers`` are the workloads whose fault may have caused it."""
@@ -108,12 +110,15 @@ def request_cause(evidence: FaultEvidence, workload: WorkloadEvidence) -> Failur
         dependency="" if evidence.criteria.is_external else _dependency(workload, providers),
     )
 
+    # The route of an indirect caller does not show which workload on its paths mishandled the fault.
+    is_remote = any(route.is_indirect and route.recipient == workload.name for route in routes)
     if not evidence.criteria.delay_ms:
-        return _cause_without_delay(evidence, unknown, errors)
+        cause = _cause_without_delay(evidence, unknown, errors)
+        return None if is_remote and cause and cause.code in _CALLERS_OWN else cause
 
     route = errors[0].route
     is_client = unknown.is_caller or (evidence.criteria.is_external and workload.role == "affected")
-    if not is_client or route.onset != "during":
+    if not is_client or is_remote or route.onset != "during":
         return None
     return delay_cause(replace(unknown, is_caller=True), workload, route, evidence.criteria.delay_ms)
 

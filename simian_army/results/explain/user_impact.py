@@ -25,7 +25,7 @@ def totals_of(probe: ProbeEvidence) -> RequestTotals:
         probe.requests or probe.connections,
         probe.failed,
         "connections" if probe.only_connects else "requests",
-        probe.workload,
+        probe.recipient,
         first_failure=min(times, default=None),
         last_failure=max(times, default=None),
     )
@@ -66,7 +66,7 @@ def describe_deflections(probes: Iterable[ProbeEvidence]) -> list[str]:
     """Name the redirects and 429s that make routes miss an outage, once for each recipient."""
     sentences = dict[str, str]()
     for probe in (probe for probe in probes if probe.deflected):
-        recipient = short_names(probe.workload or probe.name)
+        recipient = short_names(probe.recipient or probe.name)
         statuses = " or ".join(str(each.status) for each in probe.deflected)
         if probe.only_redirects:
             text = f"A route of {recipient} only redirected (status {statuses}), which shows nothing about its pages."
@@ -94,6 +94,12 @@ def describe_unmeasured_callers(callers: Collection[str]) -> str:
     """Return why a pass is only partly measured. ``callers`` are the unmeasured ones that the reader may know of."""
     verb = "were" if len(callers) > 1 else "was"
     return f"the pass rests only on callers, and {name_list(callers) or 'at least one of them'} {verb} not measured"
+
+
+def describe_unproven_routes(callers: Collection[str], workloads: Collection[str]) -> str:
+    """Return why the pass of some ``workloads`` is only partly measured. The reader may know of these ``callers``."""
+    routes = f"the routes of {name_list(callers)}" if callers else "the measured routes"
+    return f"{routes} may not use {name_list(workloads)}, because no fault there has disturbed them"
 
 
 def describe_counter_gaps(workloads: Collection[str]) -> str:
@@ -141,7 +147,7 @@ def _describe_failures(
 
 def _describe_slowdown(probes: Sequence[ProbeEvidence]) -> Iterator[str]:
     rises = [
-        (probe.during_ms - probe.before_ms, probe.before_ms, probe.workload or probe.name)
+        (probe.during_ms - probe.before_ms, probe.before_ms, probe.recipient or probe.name)
         for probe in probes
         if probe.before_ms is not None and probe.during_ms is not None and slowed_or_failed(probe)
     ]

@@ -13,7 +13,7 @@ from simian_army.core.events.event import AuditEvent, Phase
 from simian_army.core.events.payloads.faults import EndData, IntentData
 from simian_army.core.events.payloads.results import OutcomeData, SteadyStateData
 from simian_army.core.events.payloads.runs import SummaryData
-from simian_army.core.evidence.fault_evidence import WorkloadResult
+from simian_army.core.evidence.fault_evidence import FaultEvidence, WorkloadResult
 from simian_army.core.evidence.restart_problems import RESTART_ADVICE
 from simian_army.core.model.reasons import Code
 from simian_army.core.model.tested_workloads import Subject, is_other_cluster
@@ -27,11 +27,16 @@ from simian_army.results.base.sent_requests import NO_REQUESTS
 from simian_army.results.explain.caller_notes import traffic_caveat, uses_proxy
 from simian_army.results.explain.outcome_explanations import explain_for_owner
 from simian_army.results.explain.outcomes import workload_results
-from simian_army.results.explain.user_impact import describe_counter_gaps, describe_losses, describe_unmeasured_callers
+from simian_army.results.explain.user_impact import (
+    describe_counter_gaps,
+    describe_losses,
+    describe_unmeasured_callers,
+    describe_unproven_routes,
+)
 from simian_army.results.fleet.measured import is_measured
 from simian_army.results.resilience.history import WorkloadTests, summarize_tests
 from simian_army.results.runs.failures import FailureLog, OpenFailure, dependency_of, explain_failure
-from simian_army.results.verdict.real_work import unmeasured_callers
+from simian_army.results.verdict.known_use import unmeasured_callers, unproven_routes
 from simian_army.results.verdict.rules import counter_gaps
 
 _BRIEF = (Code.UNSETTLED, Code.FAULT_BEGINNING)
@@ -257,13 +262,19 @@ def _describe_qualifier(data: OutcomeData, name: str, workload: WorkloadResult) 
     if data.evidence is None:
         return ""
     if workload.is_partly_measured:
-        if gaps := counter_gaps(data.evidence, [name]):
-            return describe_counter_gaps(gaps)
-        return describe_unmeasured_callers(unmeasured_callers(data.evidence))
+        return _describe_partial_pass(data.evidence, name)
     if workload.qualifier != "lost requests":
         return ""
     losses = describe_losses(data.evidence, name)
     return f"{losses} A pod was terminating at that time." if name in data.lost_at_shutdown else losses
+
+
+def _describe_partial_pass(evidence: FaultEvidence, name: str) -> str:
+    if gaps := counter_gaps(evidence, [name]):
+        return describe_counter_gaps(gaps)
+    if callers := unproven_routes(evidence, [name]):
+        return describe_unproven_routes(callers, [name])
+    return describe_unmeasured_callers(unmeasured_callers(evidence))
 
 
 def _with_caller_result(

@@ -7,16 +7,13 @@ from simian_army.core.events.payloads.results import OutcomeData
 from simian_army.core.evidence.fault_evidence import WorkloadResult
 from simian_army.core.model.resilience.experiments import STOP_BUSY
 from simian_army.core.model.resilience.model import ResilienceTest
-from simian_army.results.verdict.real_work import measured_workloads
+from simian_army.results.verdict import known_use
 
 
 def is_measured(outcome: OutcomeData, workload: str, result: WorkloadResult) -> bool:
     """Return True if a workload's pass or failure under a fault is measured."""
     evidence = outcome.evidence
-    if evidence is None:
-        return False
-    is_plain_pass = result.result == "passed" and not result.shown_qualifier
-    return is_plain_pass or (result.qualifier != "unmeasured" and workload in measured_workloads(evidence))
+    return evidence is not None and result.qualifier != "unmeasured" and known_use.is_measured(evidence, workload)
 
 
 def is_test_measured(test: ResilienceTest) -> bool:

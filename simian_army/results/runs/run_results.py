@@ -35,6 +35,7 @@ from simian_army.results.base.run_record import (
     held_text,
     read_record,
 )
+from simian_army.results.explain.call_chains import chain_notes
 from simian_army.results.explain.caller_notes import caller_notes, stranded_callers, traffic_caveats
 from simian_army.results.explain.denials import NAMED, denials_text, explain_denial, findings_text, gaps_text
 from simian_army.results.explain.fault_results import fault_result
@@ -45,13 +46,15 @@ from simian_army.results.explain.user_impact import (
     NOT_MEASURED,
     describe_counter_gaps,
     describe_unmeasured_callers,
+    describe_unproven_routes,
     describe_users,
     distinct_probes,
     totals_of,
 )
 from simian_army.results.explain.workload_notes import is_closed_by, run_retest_notes, side_effect_notes, workload_notes
 from simian_army.results.runs.failures import failures_in
-from simian_army.results.verdict.real_work import doubtful_workloads, has_counters, unmeasured_callers
+from simian_army.results.verdict.known_use import unmeasured_callers
+from simian_army.results.verdict.real_work import doubtful_workloads, has_counters
 from simian_army.results.verdict.real_work_notes import annotation_notes, describe_real_work, describe_request_gaps
 
 _RANKS = ("failed", "inconclusive", "passed", "not tested")
@@ -253,6 +256,11 @@ def _explain_several(run: RunRecord, ranked: Sequence[Result]) -> Explanation:
     notes += run_retest_notes(outcomes)
     notes += excuse_notes([event for outcome in outcomes if outcome.pods for event in outcome.pods.events])
     notes += [note for evidence in run.evidence for note in annotation_notes(evidence)]
+    notes += [note for evidence in run.evidence for note in chain_notes(evidence)][:NAMED]
+    if (unproven := [outcome for outcome in outcomes if outcome.unproven_routes]) and ranked[0].kind == "passed":
+        callers = sorted({caller for outcome in unproven for caller in outcome.unproven_routes})
+        targets = [outcome.group or outcome.target.name for outcome in unproven]
+        notes.append(sentence(describe_unproven_routes(callers, targets)))
     unmeasured = sorted({caller for outcome in outcomes for caller in outcome.unmeasured_callers})
     if unmeasured and ranked[0].kind == "passed":
         notes.append(sentence(describe_unmeasured_callers(unmeasured)))

@@ -9,9 +9,6 @@ from simian_army.core.evidence.real_work import RequestGap, UserRequests, Worker
 from simian_army.core.util.values import replace
 from simian_army.results.verdict.real_requests import is_covered, judge_requests
 
-HIDDEN_CALLER = "a caller in another namespace"
-"""Stands for the callers that a ``GameDay`` object's result may not name."""
-
 UNCOUNTED_OUTAGE: tuple[RequestGap, ...] = ("vanished traffic", "no ready pod")
 """The gaps that point to an outage whose requests the proxy did not count."""
 
@@ -89,17 +86,11 @@ def measured_workloads(evidence: FaultEvidence) -> set[str]:
     The empty name is among them if a probe from the configuration sent requests. Redirects measure nothing, because
     they usually come before any work, as with a login or an upgrade to HTTPS.
     """
-    measured = {probe.workload for probe in evidence.probes if probe.requests and not probe.only_redirects}
+    routes = [probe for probe in evidence.probes if probe.requests and not probe.only_redirects]
+    measured = {name for route in routes for name in (route.workload, route.recipient)}
     measured.update(service.workload for service in measured_services(evidence))
     measured.update(worker.workload for worker in evidence.progress if not worker.gap)
     return measured
-
-
-def unmeasured_callers(evidence: FaultEvidence) -> tuple[str, ...]:
-    """Return the known callers that nothing measured."""
-    callers = {workload.name for workload in evidence.workloads if workload.role == "caller"}
-    hidden = [HIDDEN_CALLER] if evidence.has_hidden_callers else []
-    return *sorted(callers - measured_workloads(evidence)), *hidden
 
 
 def counter_name(counter: UserRequests | WorkerProgress) -> str:

@@ -199,8 +199,10 @@ def _describe_miss(
     if workload.remaining or {"route", "probe"}.isdisjoint(signs):
         return "the fault did not reach the workload"
     if evidence.retest.can_be_bypassed:
-        clients = evidence.workloads if "caller's route" in signs and "route" not in signs else [workload]
-        if not any(client.connections_delayed for client in clients):
+        paths = [route.path for route in evidence.probes if route.path and route.workload == workload.name]
+        clients = {workload.name, *(name for path in paths for name in path.via)}
+        delayed = {each.name for each in evidence.workloads if each.connections_delayed}
+        if not (delayed if "caller's route" in signs and "route" not in signs else delayed & clients):
             return "the callers' connections may have bypassed the fault"
     if missing := [sign for sign in failure.triggers if sign not in workload.pod_signs]:
         event = "a container started" if "new container" in missing else "a pod was replaced"

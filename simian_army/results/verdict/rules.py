@@ -33,6 +33,7 @@ from simian_army.core.evidence.retests import Retest
 from simian_army.core.model.reasons import NO_REASON, Code, Reason
 from simian_army.core.util.text import join_first
 from simian_army.core.util.values import Value, replace
+from simian_army.results.verdict.known_use import has_known_callers, is_measured, unmeasured_callers, unproven_routes
 from simian_army.results.verdict.outbound import (
     cut_route,
     needs_dependency,
@@ -47,7 +48,6 @@ from simian_army.results.verdict.real_work import (
     lossy_services,
     measured_workloads,
     stalled_workers,
-    unmeasured_callers,
 )
 from simian_army.results.verdict.real_work_notes import describe_counts, describe_doubt
 from simian_army.results.verdict.retests import judge_retest
@@ -76,6 +76,7 @@ class FaultVerdict(Value):
     - ``blocked``: the workloads that get no more faults until a user analyses the run.
     - ``lost_at_shutdown``: the workloads whose clients lost requests while a pod terminated.
     - ``unmeasured_callers``: the callers that make a pass without a ``qualifier`` only partly measured.
+    - ``unproven_routes``: the callers whose routes may not use the target, which has the same effect.
     - ``counter_gaps``: the workloads whose counters have a gap, which has the same effect.
     """
 
@@ -87,6 +88,7 @@ class FaultVerdict(Value):
     lost_at_shutdown: tuple[str, ...]
     unmeasured_callers: tuple[str, ...]
     counter_gaps: tuple[str, ...]
+    unproven_routes: tuple[str, ...]
 
 
 class Failure(Value):
@@ -139,7 +141,7 @@ def decide(evidence: FaultEvidence) -> FaultVerdict:
             evidence.lost_members(workload),
             failure=evidence.id if own == "failed" else "",
             retests=_retests(evidence, workload, own, result),
-            is_partly_measured=is_plain_pass and has_gap,
+            is_partly_measured=is_plain_pass and (has_gap or not is_measured(evidence, workload.name)),
         )
 
     felt_by = [workload for workload in evidence.workloads if workload.name in felt]
@@ -151,13 +153,14 @@ def decide(evidence: FaultEvidence) -> FaultVerdict:
     if evidence.criteria.allowance is not None:  # the pod had no chance to shut down
         lost = ()
     gaps = counter_gaps(evidence, [workload.name for workload in tested])
-    return FaultVerdict(result, reason, qualifier, workloads, blocked, lost, unmeasured_callers, gaps)
+    unproven = unproven_routes(evidence, [workload.name for workload in tested if workload.role != "caller"])
+    return FaultVerdict(result, reason, qualifier, workloads, blocked, lost, unmeasured_callers, gaps, unproven)
 
 
-def failed_on_requests(evidence: FaultEvidence) -> frozenset[str]:
-    """Return the workloads that a release of a dependency could still save from failing on their requests."""
-    failures = [failure for failure in _find_harm(evidence) if failure.is_of_requests and failure.began is not None]
-    return _blamed(failure for failure in failures if not _releases_before(evidence, failure))
+def unexcused_harm(evidence: FaultEvidence) -> list[Failure]:
+    """Return the harm that no known release explains, but that an unknown one still could."""
+    failures = [failure for failure in _find_harm(evidence) if failure.began is not None]
+    return [failure for failure in failures if not _releases_before(evidence, failure)]
 
 
 # 1. The fault fails if any of these rules matches.
@@ -182,14 +185,15 @@ def outage(evidence: FaultEvidence) -> Iterator[Failure]:
     broken = [probe for probe in evidence.probes if probe.state == "broken"]
     broken = [probe for probe in broken if not shares_siblings_outage(evidence, probe)]
     if _have_callers_passed(evidence):  # their requests are better evidence than a TCP-only check
-        broken = [probe for probe in broken if not probe.only_connects]
+        outranked = {probe.workload for probe in broken if has_known_callers(evidence, probe.workload)}
+        broken = [probe for probe in broken if not (probe.only_connects and probe.workload in outranked)]
 
     text = f"the steady state was violated: {_join(probe.detail for probe in broken)}"
     reason = Reason(Code.STEADY_STATE_BROKEN, text)
     for probe in broken:
         is_of_requests = probe.requests > 0
         if probe.workload:
-            yield replace(_failure_of(probe.workload, reason, probe.harm_began), is_of_requests=is_of_requests)
+            yield Failure(reason, frozenset({probe.workload}), probe.recipient, probe.harm_began, is_of_requests)
         elif not _broke_during_restarts(evidence):
             yield Failure(reason, subjects(evidence), probe.name, probe.harm_began, is_of_requests)
 
@@ -302,7 +306,7 @@ def maybe_not_injected(evidence: FaultEvidence) -> Reason:
 
 
 def release(evidence: FaultEvidence) -> Reason:
-    """Harm to a workload or its callers followed another user's release, or requests failed after a dependency's."""
+    """Harm followed another user's release of the workload or a dependency, or, for a probe, in the same namespace."""
     excused = _after_release(evidence)
     if not excused:
         return NO_REASON
@@ -313,7 +317,7 @@ def release(evidence: FaultEvidence) -> Reason:
 
 
 def _after_release(evidence: FaultEvidence) -> list[Failure]:
-    if not any(workload.release or workload.dependency_releases for workload in evidence.workloads):
+    if not evidence.has_releases:
         return []
     return [failure for failure in _find_harm(evidence) if _releases_before(evidence, failure)]
 
@@ -323,7 +327,8 @@ def _releases_before(evidence: FaultEvidence, failure: Failure) -> list[str]:
     if failure.began is None:
         return []
     harmed = next((workload for workload in evidence.workloads if workload.name == failure.seen_in), None)
-    released = list[str]()
+    nearby = evidence.nearby_releases if harmed is None else ()
+    released = [each.workload for each in nearby if each.started_at <= failure.began]
     for workload in evidence.workloads:
         is_dependency = harmed is not None and harmed.role == "caller" and workload.role != "caller"
         may_be_probed = harmed is None  # a configured probe may reach any of the workloads
@@ -474,7 +479,8 @@ DOUBT_RULES: Sequence[Callable[[FaultEvidence], Reason]] = (
 #   Lost connections are not enough if nothing was measured.
 # - unmeasured: neither requests nor progress were measured for the workloads that the pass is about. If one of them
 #   may have had an outage that the proxy did not count, only test requests are a measurement.
-# - partly measured: only their callers were measured, and not all of those; or their counters or routes have a gap.
+# - partly measured: only their callers were measured, and not all of those, or only on routes that may not use them;
+#   or their counters or routes have a gap.
 
 
 def _fault_qualifier(evidence: FaultEvidence, felt_by: Sequence[WorkloadEvidence]) -> Qualifier:
@@ -565,7 +571,8 @@ def _workload_result(  # noqa: PLR0911 - an ordered list of cases
         return "passed" if has_felt else "not tested"
 
     # The fault was inconclusive, or another workload failed it.
-    if workload.has_shrunk or workload.name in _shared(evidence) | _blamed(_after_release(evidence)):
+    suspected = _shared(evidence) | _blamed(_find_harm(evidence))  # a release or another run may be the cause
+    if workload.has_shrunk or workload.name in suspected:
         return "inconclusive"
     if workload.role == "caller" and not has_felt:
         return "not tested"
@@ -639,6 +646,9 @@ def _who_showed_signs(evidence: FaultEvidence) -> dict[str, Sign]:
     for workload in evidence.workloads:
         if workload.remaining:  # the pods that a partial drain left there may have served every request
             continue
+        indirect_routes = [route for route in evidence.probes if route.is_indirect and route.recipient == workload.name]
+        if indirect_routes and not any(_is_exposed(evidence, route) for route in indirect_routes):
+            continue  # the workloads in between may have shielded it
         if signs := [sign for sign in evidence.criteria.signs_for(workload.role) if _shows(evidence, workload, sign)]:
             felt[workload.name] = signs[0]
     # Being measured counts for a caller only if another workload really felt the fault.
@@ -647,7 +657,9 @@ def _who_showed_signs(evidence: FaultEvidence) -> dict[str, Sign]:
 
 def _shows(evidence: FaultEvidence, workload: WorkloadEvidence, sign: Sign) -> bool:  # noqa: PLR0911 - a table
     """Return True if a workload shows a sign. The signs without a case are events of its pods, such as an eviction."""
-    own_routes = routes_of(evidence, {workload.name})
+    own_routes = [
+        each for each in evidence.probes if each.requests and workload.name in (each.workload, each.recipient)
+    ]
     match sign:
         case "effect":  # the fault acts on the workload itself, as when it stops a pod
             return workload.recovery != "not checked" and evidence.ending != "not as planned"
@@ -674,7 +686,8 @@ def _is_exposed(evidence: FaultEvidence, route: ProbeEvidence) -> bool:
 def _is_delayed_retest(evidence: FaultEvidence, route: ProbeEvidence) -> bool:
     """Return True if a route once failed this fault, and its connections were delayed. A fix may hide the delay."""
     delayed = {workload.name for workload in evidence.workloads if workload.connections_delayed}
-    was_delayed = route.workload in delayed if route.workload else bool(delayed)
+    clients = {route.workload, *(route.path.via if route.path else ())}
+    was_delayed = bool(delayed & clients if route.workload else delayed)
     return was_delayed and route.name in evidence.once_failed
 
 

@@ -224,6 +224,12 @@ class Connections:
     def dependencies(self, *_workload):
         return ()
 
+    def release_start(self, *_workload):
+        return None
+
+    def releases_in(self, *_namespace):
+        return {}
+
     def with_events(self, _group, problems, _since):
         self.world.respond("pods")
         return problems

@@ -252,7 +252,7 @@ class Agent:
             self._check_recovery(now)
 
     def _check_recovery(self, now: float) -> None:
-        health = self.watch.discount_restarting(self.held.key, group_of(API), self.cluster.health())
+        health = self.watch.correct_health(self.held.key, group_of(API), self.cluster.health())
         if now - self.ended > RECOVERY_LIMIT:
             self.recovery = "late"
         elif self._has_taken_effect(now) and health.whole:

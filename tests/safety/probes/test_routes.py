@@ -2,6 +2,7 @@
 
 import pytest
 
+from simian_army.core.model.call_paths import CallPaths
 from simian_army.core.model.entities import Level
 from simian_army.core.model.reasons import Code
 from simian_army.core.model.targets import MOST_WORKLOADS
@@ -63,7 +64,7 @@ def unreachable(*_arguments):
 def caller_gaps(find, callers):
     cluster = FakeCluster()
     cluster.find = find
-    gaps = CallerTraffic(cluster, has_opted_in=lambda _: True).gaps(callers)
+    gaps = CallerTraffic(cluster, has_opted_in=lambda _: True).gaps(CallPaths(frozenset(callers)))
     return {caller: gap.code for caller, gap in gaps.items()}
 
 
@@ -76,7 +77,7 @@ def test_unreadable_caller_has_no_route():
 
 
 def test_caller_without_pods_has_no_route():
-    assert caller_gaps(lambda _: [], [WEB]) == {WEB: Code.NO_SERVICE}
+    assert caller_gaps(lambda _: [], [WEB]) == {WEB: Code.NO_PODS}
 
 
 def test_callers_over_the_limit_have_no_route():
@@ -120,7 +121,7 @@ def routes_to(address, settings):
     cluster.find = lambda _: [pod_of("web")]
     return [
         *find_traffic(cluster, cluster.clock, [pod_of("web")]),
-        *CallerTraffic(cluster, has_opted_in=lambda _: True).find([WEB]),
+        *CallerTraffic(cluster, has_opted_in=lambda _: True).find(CallPaths(frozenset([WEB]))),
         *pod_routes(cluster),
     ]
 

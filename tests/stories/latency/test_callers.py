@@ -299,4 +299,4 @@ def test_caller_that_was_deployed_seconds_ago_is_measured(shop):
         assert verdict_of(app, inject(app, "evict")).label == "passed (unmeasured)"
         deploy("web")
         skip_time(shop, app, 6)
-        assert verdict_of(app, inject(app, "evict", hour=1)).label == "passed"
+        assert verdict_of(app, inject(app, "evict", hour=1)).label == "passed (partly measured)"

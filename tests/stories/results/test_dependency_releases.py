@@ -48,7 +48,8 @@ def test_errors_after_a_dependencys_release_are_inconclusive(shop, monkeypatch, 
     monkeypatch.setattr(sampling, "AFTER", 0.2)
     create_workloads(shop)
     if not is_readable:
-        monkeypatch.setattr(pod_feeds, "read_release_start", Mock(side_effect=PlatformError("timed out")))
+        for read in ("read_release_start", "read_releases"):
+            monkeypatch.setattr(pod_feeds, read, Mock(side_effect=PlatformError("timed out")))
     is_broken = threading.Event()
     with serving(lambda _: Reply(500 if is_broken.is_set() else 200)) as page:
         probes = f"[{{http: '{page.url}'}}]"

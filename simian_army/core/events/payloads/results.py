@@ -24,6 +24,7 @@ from simian_army.core.events.payloads.fields import (
 from simian_army.core.evidence.causes import CauseCode, FailureCause
 from simian_army.core.evidence.fault_evidence import PARTLY_MEASURED, FaultEvidence, WorkloadResult
 from simian_army.core.evidence.restart_problems import RestartProblem
+from simian_army.core.model.call_paths import CallPath
 from simian_army.core.model.entities import Json
 from simian_army.core.model.kubernetes.pods import PodReport
 from simian_army.core.model.proxy_faults import CallerExposure
@@ -72,7 +73,9 @@ class OutcomeData(EventData):
     - ``restart_problems``: the failed health checks during the restarts of its callers.
     - ``evidence``, ``results``: what decided the outcome, and each workload's result. Earlier releases stored neither.
     - ``causes``: why each workload failed, or lost requests.
-    - ``qualifier``, ``lost_at_shutdown``, ``unmeasured_callers``, ``counter_gaps``: see ``FaultVerdict``.
+    - ``qualifier``, ``lost_at_shutdown``, ``unmeasured_callers``, ``unproven_routes``, ``counter_gaps``: see
+      ``FaultVerdict``.
+    - ``route_uses``: the workloads that each caller's route was seen to use, by its name.
     - ``awaits_probes``: a game day will replace this outcome with one that includes its own probes.
     - ``previous``: the outcome that this one revises; empty if there is none, or if that one awaited probes.
     """
@@ -105,13 +108,16 @@ class OutcomeData(EventData):
     lost_at_shutdown: Sequence[str] = texts("lost_at_shutdown", optional=True)
     unmeasured_callers: Sequence[str] = texts("unmeasured_callers", optional=True)
     counter_gaps: Sequence[str] = texts("counter_gaps", optional=True)
+    unproven_routes: Sequence[str] = texts("unproven_routes", optional=True)
+    route_uses: Mapping[str, Sequence[str]] = values("route_uses", dict[str, list[str]], NO_KEYS)
     awaits_probes: bool = flag("awaits_probes", optional=True)
     previous: str = text("previous", optional=True)
 
     @property
     def shown_qualifier(self) -> str:
         """The text in parentheses after ``passed``, if any."""
-        return PARTLY_MEASURED if self.unmeasured_callers or self.counter_gaps else self.qualifier
+        is_partial = self.unmeasured_callers or self.unproven_routes or self.counter_gaps
+        return PARTLY_MEASURED if is_partial else self.qualifier
 
     @property
     def felt_by(self) -> list[str]:
@@ -155,10 +161,14 @@ class OutcomeData(EventData):
 _VERDICT_KEYS = (
     *("result", "detail_seen", "detail_scope", "lost", "qualifier", "lost_at_shutdown", "awaits_probes", "late"),
     *("failed_callers", "only_callers_failed", "passed_callers", "causes", "unmeasured_callers", "counter_gaps"),
+    *("unproven_routes", "route_uses"),
 )
 
 REVISED = "judged-"
 """The key prefix of a JUDGED event that replaces an earlier outcome of its fault."""
+
+USES_KEY = "route_uses"
+"""The JSON key of ``OutcomeData.route_uses``, which few outcomes have."""
 
 RESULTS_KEY = "results"
 """The JSON key of ``OutcomeData.results``."""
@@ -228,6 +238,7 @@ class SteadyStateData(EventData):
     - ``unmeasured``: why no test requests were sent to a workload's Service. If set, the event has no measurement.
     - ``is_test_traffic``: the measurement is of a workload's test requests, rather than of a configured probe.
     - ``workload``: that workload. ``unaffected``: the targets, by ID, whose faults these requests cannot fail.
+    - ``path``: how the requests reach the fault's target, if they go to an indirect caller.
     """
 
     step: int = integer("number")
@@ -240,3 +251,4 @@ class SteadyStateData(EventData):
     is_test_traffic: bool = flag("test_traffic", optional=True)
     workload: str = text("workload", optional=True)
     unaffected: Sequence[str] = texts("unaffected", optional=True)
+    path: CallPath | None = values("path", CallPath, None)

@@ -10,6 +10,7 @@ from typing import Protocol
 
 from msgspec import field
 
+from simian_army.core.model.call_paths import CallPaths
 from simian_army.core.model.callers import CallEvidence
 from simian_army.core.model.entities import Target
 from simian_army.core.model.kubernetes.pod_problems import ContainerProblem, Termination, WorkloadProblems
@@ -218,6 +219,7 @@ class Callers(Value):
     - ``unsearched`` describes the optional sources that were not searched, with the remedy.
     - ``indirect`` maps each workload that calls the Service through others to the next one on its path, nearest first.
       It is None if the callers' Services could not be read.
+    - ``paths`` has the calls that test requests follow, which need stronger evidence than ``indirect``.
     """
 
     groups: frozenset[str] = frozenset()
@@ -226,6 +228,7 @@ class Callers(Value):
     evidence: Mapping[str, CallEvidence] = {}
     unsearched: tuple[str, ...] = ()
     indirect: Mapping[str, str] | None = {}
+    paths: CallPaths = CallPaths()
 
 
 class PodSource(Protocol):
@@ -257,6 +260,13 @@ class PodSource(Protocol):
 
         Raises:
             Forbidden, PlatformError: the workload cannot be read.
+        """
+
+    def releases_in(self, namespace: str, since: datetime) -> Mapping[str, float]:
+        """Return the ``release_start`` of each workload in a namespace that has one.
+
+        Raises:
+            Forbidden, PlatformError: the namespace cannot be read.
         """
 
     def preemptions(self, groups: Collection[str], since: datetime, only_in: str) -> Sequence[Preemption]:
