@@ -1,4 +1,4 @@
-"""The probes of a game day file: their extra key, the lookup of named ones, and those that operators may not write."""
+"""The probes of a game day file: their extra keys, the lookup of named ones, and those that operators may not write."""
 
 from __future__ import annotations
 
@@ -18,24 +18,27 @@ FOR_ADMINISTRATORS = "operators may not use this key, so only an administrator c
 _OPERATORS_KEYS = {"workload", *SteadyStateSection.KEYS["workload"], *SteadyStateSection.FOR_ALL}
 """The keys of a ``workload`` probe. Those of the other kinds name hosts, files and secrets."""
 
-_ALERTING = ("alertmanager", "prometheus", "cloudwatch")
-
 
 class GameDayProbe(SteadyStateSection):
-    """A game day's probe. With ``fires_within``, it is an alert that its step's fault must trigger."""
+    """A game day's probe. With ``fires_within``, it is an alert that its step's fault must trigger.
+
+    ``receiver`` is the Alertmanager receiver that must get that alert.
+    """
 
     KEYS: ClassVar[Mapping[str, frozenset[str]]] = {
         **SteadyStateSection.KEYS,
-        **{kind: SteadyStateSection.KEYS[kind] | {"fires_within"} for kind in _ALERTING},
+        **{kind: SteadyStateSection.KEYS[kind] | {"fires_within"} for kind in ("prometheus", "cloudwatch")},
+        "alertmanager": SteadyStateSection.KEYS["alertmanager"] | {"fires_within", "receiver"},
     }
 
     fires_within: Duration | None = Field(default=None, gt=timedelta(0))
+    receiver: str = Field(default="", pattern=r"^\S.*$")
 
     @classmethod
     def of(cls, named: SteadyStateSection) -> GameDayProbe:
         """Return a probe from the configuration, which is never an expected alert."""
         probe = cls(named.model_fields_set)
-        vars(probe).update(vars(named), fires_within=None)
+        vars(probe).update(vars(named), fires_within=None, receiver="")
         return probe
 
     def _missing_keys(self, kind: str) -> Iterator[tuple[str, str, str]]:
@@ -43,6 +46,8 @@ class GameDayProbe(SteadyStateSection):
         if self.fires_within:
             for key in sorted({"tolerated", "lag"} & self.model_fields_set):
                 yield key, f"`{key}` cannot be used with `fires_within`", "remove it"
+        elif self.receiver:
+            yield "receiver", "`receiver` applies only to an expected alert", "add `fires_within`, or remove it"
 
 
 def with_named_probes(game_day: dict[str, Any], named: Mapping[str, SteadyStateSection]) -> dict[str, Any]:

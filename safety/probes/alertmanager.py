@@ -5,15 +5,13 @@ from __future__ import annotations
 from collections.abc import Sequence
 from functools import partial
 
-import msgspec
-from msgspec import Struct
-
 from simian_army.core.model.entities import Target
 from simian_army.core.util.conversion import create_decoder
 from simian_army.core.util.text import join_first
 from simian_army.core.util.values import Value
-from simian_army.platforms.probe_server import ProbeServer
+from simian_army.platforms.probe_server import Pairs, ProbeServer
 from simian_army.platforms.promql import Query
+from simian_army.safety.probes.alert_routes import Alert, read_json, read_routing
 from simian_army.safety.probes.probe import Limit, ProbeRequest, ProbeResult, filled
 
 NO_ALERT = Limit("no alert", high=0, unit="alerts")
@@ -22,11 +20,7 @@ LISTED = 3
 """The maximum number of alerts listed in a result. The rest appear as a count."""
 
 
-class _Alert(Struct):
-    labels: dict[str, str]
-
-
-_decoder = create_decoder(list[_Alert])
+_decoder = create_decoder(list[Alert])
 
 
 class AlertmanagerProbe(Value):
@@ -34,6 +28,8 @@ class AlertmanagerProbe(Value):
 
     Silenced and inhibited alerts are ignored by default. ``always_firing`` selects a heartbeat alert. If that alert is
     not firing, Alertmanager may not be receiving any alerts, so the probe is inconclusive.
+
+    ``receiver`` is set only for an expected alert, whose routing is then read too. An empty one accepts any receiver.
     """
 
     server: ProbeServer
@@ -41,6 +37,7 @@ class AlertmanagerProbe(Value):
     silenced: bool = False
     inhibited: bool = False
     always_firing: Query | None = None
+    receiver: str | None = None
 
     @property
     def same_for_all(self) -> bool:
@@ -58,42 +55,43 @@ class AlertmanagerProbe(Value):
         if isinstance(matchers, ProbeResult):
             return matchers
         always_firing = self.always_firing.text if self.always_firing else ""
-        key = ("alertmanager", *self.server.key, f"{self.silenced} {self.inhibited}", always_firing, *matchers)
+        options = f"{self.silenced} {self.inhibited} {self.receiver!r}"
+        key = ("alertmanager", *self.server.key, options, always_firing, *matchers)
         where = f"{self.where}: {', '.join(matchers)}"
         return ProbeRequest(key, where, self.server.timeout, partial(self._check, matchers), NO_ALERT)
 
     def _check(self, matchers: Sequence[str]) -> ProbeResult:
         query = ", ".join(matchers)
-        alerts = self._firing_alerts(matchers, silenced=self.silenced, inhibited=self.inhibited)
+        params = _select(matchers, silenced=self.silenced, inhibited=self.inhibited)
+        alerts = self._firing_alerts(params)
         if alerts:
             words = f"{self.where}: alerts matching {query} are firing: {_list(alerts)}"
-            return ProbeResult(fine=False, words=words, value=len(alerts))
+            routing = None if self.receiver is None else read_routing(self.server, params, alerts, self.receiver)
+            return ProbeResult(fine=False, words=words, value=len(alerts), routing=routing)
         # A silenced or inhibited heartbeat alert still shows that alerts reach Alertmanager.
-        if self.always_firing and not self._firing_alerts([self.always_firing.text], silenced=True, inhibited=True):
+        if self.always_firing and not self._firing_alerts(_select([self.always_firing.text])):
             words = (
                 f"{self.where}: the heartbeat alert {self.always_firing.text} is not firing, so alerting may be broken"
             )
             return ProbeResult(fine=False, words=words, doubt=True)
         return ProbeResult(fine=True, words=f"{self.where}: no alerts matching {query} are firing", value=0)
 
-    def _firing_alerts(self, matchers: Sequence[str], *, silenced: bool, inhibited: bool) -> list[_Alert]:
-        states = {"active": True, "silenced": silenced, "inhibited": inhibited, "unprocessed": True}
-        params = [(state, str(wanted).lower()) for state, wanted in states.items()]
-        params += [("filter", matcher) for matcher in matchers]
-        response = self.server.get("/api/v2/alerts", params)
-        if response.status != 200:
-            raise self.server.error(response, response.body.decode(errors="replace"))
-        try:
-            return _decoder.decode(response.body)
-        except (msgspec.DecodeError, UnicodeDecodeError) as error:
-            raise self.server.error(response, "the response is not from Alertmanager; check the URL") from error
+    def _firing_alerts(self, params: Pairs) -> list[Alert]:
+        """Return the alerts that ``params`` selects. This list includes those whose routes are muted."""
+        return read_json(self.server, "alerts", [("unprocessed", "true"), *params], _decoder)
 
 
-def _list(alerts: Sequence[_Alert]) -> str:
+def _select(matchers: Sequence[str], *, silenced: bool = True, inhibited: bool = True) -> Pairs:
+    states = {"active": True, "silenced": silenced, "inhibited": inhibited}
+    params = [(state, str(wanted).lower()) for state, wanted in states.items()]
+    return params + [("filter", matcher) for matcher in matchers]
+
+
+def _list(alerts: Sequence[Alert]) -> str:
     return join_first([_name(alert) for alert in alerts], LISTED)
 
 
-def _name(alert: _Alert) -> str:
+def _name(alert: Alert) -> str:
     name = alert.labels.get("alertname") or "an unnamed alert"
     namespace = alert.labels.get("namespace")
     return f"{name} (namespace {namespace})" if namespace else name

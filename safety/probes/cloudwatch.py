@@ -6,6 +6,7 @@ from collections.abc import Sequence
 from datetime import timedelta
 from typing import TYPE_CHECKING, ClassVar
 
+from simian_army.core.evidence.alerts import AlertRouting
 from simian_army.core.model.entities import Target
 from simian_army.core.plugins.ports.aws import Alarm
 from simian_army.core.util.clock import Clock
@@ -36,7 +37,7 @@ class CloudWatchProbe(Value):
     """A probe that fails while any of the selected CloudWatch alarms is in the ALARM state.
 
     ``patterns`` selects the alarms by name, and each pattern must match at least one. ``scopes`` lists where to look,
-    as ``ACCOUNT/REGION`` patterns. If ``insufficient`` is true, an alarm with insufficient data counts as passing.
+    as ``ACCOUNT/REGION`` patterns. If ``insufficient`` is true, an alarm with insufficient or partial data passes.
     """
 
     port: AlarmReader
@@ -62,13 +63,20 @@ class CloudWatchProbe(Value):
         alarms = self.port.alarms(self.patterns, self.scopes)
         firing = [alarm for alarm in alarms if alarm.state == "ALARM"]
         if firing:
-            return ProbeResult(fine=False, words=f"{self.where}: {_list(firing)}", value=len(firing))
+            words = f"{self.where}: {_list(firing)}"
+            return ProbeResult(fine=False, words=words, value=len(firing), routing=_routing_of(firing))
 
         # A misspelled alarm name must not look like an alarm that is not firing.
         for pattern in self.patterns:
             if not any(_matches(pattern, alarm.name) for alarm in alarms):
                 words = f"{self.where}: alarm {pattern} was not found; check the name and platforms.aws.regions"
                 return ProbeResult(fine=False, words=words, doubt=True)
+
+        complete = {"", "PARTIAL_DATA"} if self.insufficient else {""}
+        for alarm in alarms:
+            if alarm.evaluation not in complete:
+                words = f"{self.where}: {alarm.name} in {alarm.scope} was not fully evaluated ({alarm.evaluation})"
+                return ProbeResult(fine=False, words=f"{words}: {alarm.reason}", doubt=True)
 
         passing_states = {"OK", "INSUFFICIENT_DATA"} if self.insufficient else {"OK"}
         inconclusive = [alarm for alarm in alarms if alarm.state not in passing_states]
@@ -78,6 +86,14 @@ class CloudWatchProbe(Value):
         words = f"{self.where}: no alarms are firing ({len(alarms)} checked)"
         lag = min(LONGEST_WINDOW, max(alarm.window or 0.0 for alarm in alarms))
         return ProbeResult(fine=True, words=words, value=0, lag=lag, caveat=_describe_slow_alarms(alarms))
+
+
+def _routing_of(firing: Sequence[Alarm]) -> AlertRouting | None:
+    """Return why none of the firing alarms notifies anyone; None if one may."""
+    if not all(alarm.actions_off for alarm in firing):
+        return None
+    reasons = [f"the actions of {alarm.name} are {alarm.actions_off}" for alarm in firing]
+    return AlertRouting("missed", detail=join_first(reasons, LISTED))
 
 
 def _describe_slow_alarms(alarms: Sequence[Alarm]) -> str:

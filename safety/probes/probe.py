@@ -5,6 +5,7 @@ from __future__ import annotations
 from collections.abc import Callable, Sequence
 from typing import Protocol
 
+from simian_army.core.evidence.alerts import AlertRouting
 from simian_army.core.model.entities import Target
 from simian_army.core.util.text import decimal_text
 from simian_army.core.util.values import Value
@@ -21,6 +22,7 @@ class ProbeResult(Value):
     - ``lag``: the seconds that harm may need to show, in addition to the probe's configured lag.
     - ``age``: how many seconds ago the measured period began.
     - ``caveat``: why the probe may miss harm, even if it passes.
+    - ``routing``: whether an expected alert that is firing notifies anyone.
     """
 
     fine: bool
@@ -30,6 +32,7 @@ class ProbeResult(Value):
     lag: float = 0.0
     age: float = 0.0
     caveat: str = ""
+    routing: AlertRouting | None = None
 
 
 class Limit(Value):

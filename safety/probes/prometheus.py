@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import math
+import re
 from functools import partial
 from typing import Any
 
@@ -25,6 +26,9 @@ A larger difference indicates stale data or clock skew.
 
 LONGEST_SHOWN = 100
 """The most characters of a query that a message repeats. The probe's name has the whole query."""
+
+_ALERTS = re.compile(r"""(?<![\w:"])ALERTS(?![\w:"])\s*(?:\{((?:"(?:[^"\\]|\\.)*"|[^"}])*)\})?""")
+"""Matches a selector of the metric that has a series for each active alert, and captures its label matchers."""
 
 
 class _Data(Struct, rename="camel"):
@@ -77,7 +81,7 @@ class PrometheusProbe(Value):
     def _check(self, query: str) -> ProbeResult:
         form = [("query", query), ("timeout", f"{self.server.timeout:g}")]
         response = post_query(self.server, "/api/v1/query", form)
-        time, value, error = self._read(response)
+        time, value, error = self._read(response, query)
         difference = abs(self.server.clock.now().timestamp() - time)
         if not error and difference > STALE:
             error = (
@@ -90,7 +94,7 @@ class PrometheusProbe(Value):
         words = f"{subject} is {decimal_text(value)}, {problem or limits_in_words(self.least, self.most)}"
         return ProbeResult(not problem, words, value=value)
 
-    def _read(self, response: ProbeResponse) -> tuple[float, float, str]:
+    def _read(self, response: ProbeResponse, query: str) -> tuple[float, float, str]:
         """Parse a response into ``(timestamp, value, error)``. The error is empty if the value is usable."""
         try:
             body = _decoder.decode(response.body)
@@ -103,17 +107,15 @@ class PrometheusProbe(Value):
         # A response with warnings may be based on partial data, so its value is not trusted.
         if warnings := described_warnings(self.server, body.warnings):
             return 0.0, 0.0, warnings
-        return _single_value(body.data)
+        return _single_value(body.data, query)
 
 
-def _single_value(data: _Data) -> tuple[float, float, str]:
+def _single_value(data: _Data, query: str) -> tuple[float, float, str]:
     """Extract ``(timestamp, value, error)`` from a query result, which must be exactly one finite number."""
     if data.result_type not in ("vector", "scalar"):
         return 0.0, 0.0, f"the query returned a {data.result_type}; use an instant query that returns one number"
     if data.result_type == "vector" and not data.result:
-        # Appending `or vector(0)` would turn a wrong name or a missing scrape into a probe that cannot fail.
-        advice = "check its metric names and labels, and that each range spans at least two scrapes"
-        return 0.0, 0.0, f"the query returned no series; {advice}"
+        return 0.0, 0.0, f"the query returned no series; {_advice_for_no_series(query)}"
     if data.result_type == "vector" and len(data.result) > 1:
         error = f"the query returned {len(data.result)} series instead of one; aggregate them with sum() or max()"
         return 0.0, 0.0, error
@@ -127,6 +129,17 @@ def _single_value(data: _Data) -> tuple[float, float, str]:
     if not math.isfinite(value) or not math.isfinite(timestamp):
         return timestamp, value, f"the value {value} is not finite"
     return timestamp, value, ""
+
+
+def _advice_for_no_series(query: str) -> str:
+    selector = _ALERTS.search(query)
+    if selector is None:
+        # Appending `or vector(0)` would turn a wrong name or a missing scrape into a probe that cannot fail.
+        return "check its metric names and labels, and that each range spans at least two scrapes"
+    labels = " ".join((selector[1] or "").split())
+    if "alertstate" not in labels:  # a pending alert has a series too
+        labels = ", ".join(filter(None, ('alertstate="firing"', labels)))
+    return f"ALERTS has none while no alert is active, so use `count(ALERTS{{{labels}}}) or vector(0)` with `max: 0`"
 
 
 def _sample_of(series: Any) -> Any:

@@ -149,4 +149,5 @@ def _measurement(probe: SteadyStateProbe, name: str, limit: Limit, result: Probe
         lag=probe.lag + result.lag,
         age=result.age,
         caveat=result.caveat,
+        routing=result.routing,
     )

@@ -11,6 +11,7 @@ from functools import partial
 from typing import TYPE_CHECKING, cast
 
 from simian_army.config.changes import SecretReader
+from simian_army.config.gameday_probes import GameDayProbe
 from simian_army.config.probe_limits import limits_of, with_limits
 from simian_army.config.probes import keyed
 from simian_army.config.steady_state import SteadyStateSection
@@ -61,9 +62,12 @@ class ProbeFactory(Value):
         if section.prometheus and section.query:
             return PrometheusProbe(self.server(name), section.query, section.min, section.max)
         if section.alertmanager:
-            return AlertmanagerProbe(
+            probe = AlertmanagerProbe(
                 self.server(name), section.matchers, section.silenced, section.inhibited, section.always_firing
             )
+            if isinstance(section, GameDayProbe) and section.fires_within:
+                return replace(probe, receiver=section.receiver)
+            return probe
         return self._web_page(name)
 
     def steady_state(self, sections: Mapping[str, SteadyStateSection], runner: ProbeRunner) -> SteadyState:

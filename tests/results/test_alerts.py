@@ -6,8 +6,9 @@ import pytest
 
 from simian_army.core.events.event import EventFactory, Phase, Run
 from simian_army.core.events.payloads.results import OutcomeData
-from simian_army.core.evidence.alerts import AlertChange, AlertResult
+from simian_army.core.evidence.alerts import AlertChange, AlertResult, AlertRouting
 from simian_army.core.model.reasons import Code, Reason
+from simian_army.results.base.explanation import Explanation
 from simian_army.results.base.measurements import Answer, Sample
 from simian_army.results.base.result import as_untested, result
 from simian_army.results.base.run_record import FaultRecord
@@ -18,12 +19,14 @@ EXPECTED = ExpectedAlert(fires_within=60, recovers_within=30)
 NEVER = range(0)
 
 
-def judge(firing=NEVER, unreadable=NEVER, unread=NEVER, reverted=200, code=Code.OTHER):
+def judge(*, firing=NEVER, unreadable=NEVER, unread=NEVER, reverted=200, code=Code.OTHER, muted=NEVER):
     """Judge reads that were taken every 2 s. The ranges hold seconds."""
     reads = []
     for second in (second for second in range(0, 300, 2) if second not in unread):
         is_healthy = None if second in unreadable else second not in firing
-        reads.append(Answer("alertmanager", Sample(NOW.timestamp() + second, None, is_healthy), detail="a message"))
+        sample = Sample(NOW.timestamp() + second, None, is_healthy)
+        routing = AlertRouting("missed") if second in muted else None
+        reads.append(Answer("alertmanager", sample, detail="a message", routing=routing))
 
     create = EventFactory(FakeClock(NOW + timedelta(seconds=reverted)), "ann").create
     run = Run("r1", "gameday", NOW, "")
@@ -31,6 +34,12 @@ def judge(firing=NEVER, unreadable=NEVER, unread=NEVER, reverted=200, code=Code.
     injected = NOW + timedelta(seconds=100)
     fault = FaultRecord("uid", "web", "scale-down", injected, NOW, 100, end=create(Phase.REVERTED, run), judged=outcome)
     return judge_alert(EXPECTED, reads, [fault])
+
+
+def test_route_that_turns_out_to_be_muted_fails_the_step():
+    alert = judge(firing=range(140, 210), muted=range(170, 210))
+    assert alert.fired.state == "seen"
+    assert with_alerts(result("passed", Explanation("It recovered.")), [alert]).kind == "failed"
 
 
 def test_working_alert_has_both_times():

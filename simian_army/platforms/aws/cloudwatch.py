@@ -143,7 +143,15 @@ def _alarm(region_client: RegionClient, raw: Any) -> Alarm:
         state,
         " ".join(str(raw.get("StateReason") or "no reason given").split())[:MAX_REASON],
         _window(raw),
+        str(raw.get("EvaluationState") or ""),
+        _actions_off(raw),
     )
+
+
+def _actions_off(alarm: Mapping[str, Any]) -> str:
+    if alarm.get("ActionsEnabled") is False:
+        return "disabled"
+    return "suppressed" if alarm.get("ActionsSuppressedBy") else ""
 
 
 def _window(alarm: Mapping[str, Any]) -> float | None:

@@ -12,6 +12,7 @@ from typing import Any, Literal, Protocol, runtime_checkable
 
 import msgspec
 
+from simian_army.core.evidence.alerts import AlertRouting
 from simian_army.core.evidence.probe_limits import ProbeLimits, RequiredLimits
 from simian_army.core.model.entities import Json, Target
 from simian_army.core.util.conversion import convert
@@ -59,6 +60,7 @@ class Answer(Value):
     - ``limits``: everything that a configured probe accepts.
     - ``age``: how many seconds old the data is that decided this result.
     - ``caveat``: why the probe may miss harm, even if it passes.
+    - ``routing``: whether an expected alert that is firing notifies anyone.
     """
 
     probe: str
@@ -75,6 +77,7 @@ class Answer(Value):
     limits: ProbeLimits | None = None
     age: float = 0.0
     caveat: str = ""
+    routing: AlertRouting | None = None
 
 
 type Measure = Callable[[Sequence[Target]], Sequence[Answer]]

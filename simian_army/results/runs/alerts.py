@@ -9,6 +9,7 @@ from collections.abc import Sequence
 
 from simian_army.core.evidence.alerts import AlertChange, AlertResult
 from simian_army.core.model.reasons import Code
+from simian_army.core.util.text import join_first
 from simian_army.core.util.values import Value, replace
 from simian_army.results.base.explanation import Advice, Explanation
 from simian_army.results.base.measurements import Answer
@@ -17,15 +18,18 @@ from simian_army.results.base.result import Result, result, sentence
 from simian_army.results.base.run_record import FaultRecord
 
 ALERT_FAILED = "alert failed"
-"""The state of a step whose alert did not fire, or did not clear, in time."""
+"""The state of a step whose alert did not fire or clear in time, or notified nobody."""
 
 LATEST_READ = 5.0
 """The seconds after a limit in which a read still counts. Probes are read every 2 s, and a response takes time."""
+
+MAX_RECEIVERS = 5  # that a result names
 
 _NOTHING_TO_NOTICE = (Code.NO_EFFECT, Code.EFFECT_UNSEEN, Code.INJECTION_UNKNOWN, Code.NO_TRAFFIC)
 """The outcomes of a fault that may have changed nothing, so that no alert had a reason to fire."""
 
 _TO_FIRE = Advice("Check the alert's rule, the probe's selector, and whether the alert is silenced or inhibited")
+_TO_NOTIFY = Advice("Check the alert's routes and time intervals, or the alarm's actions")
 _TO_CLEAR = Advice("Check whether the outage has ended, and how long the alert's rule keeps it firing")
 
 
@@ -61,7 +65,9 @@ def judge_alert(expected: ExpectedAlert, reads: Sequence[Answer], faults: Sequen
     fired_at = next(read.sample.at for read in later if read.sample.fine is False)
     afterwards = [read for read in reads if read.sample.at > max(reverted, fired_at)]
     cleared = _find_change(afterwards, reverted, expected.recovers_within, to_healthy=True)
-    return AlertResult(probe, fired, cleared)
+    # Alertmanager may mark a route as muted only when its first notification is due, so the last read counts.
+    last_firing = [read for read in later if read.sample.fine is False][-1]
+    return AlertResult(probe, fired, cleared, last_firing.routing)
 
 
 def with_alerts(found: Result, alerts: Sequence[AlertResult]) -> Result:
@@ -78,13 +84,18 @@ def with_alerts(found: Result, alerts: Sequence[AlertResult]) -> Result:
     notes = (*others, own.with_cause, *own.notes)
     explanation = Explanation(first, sentence(change.detail), own.users, details=own.details, notes=notes)
     if change.state == "missed":
-        advice = _TO_CLEAR if ranked[0].cleared else _TO_FIRE
-        judged = result("failed", replace(explanation, next=(advice,)), ALERT_FAILED)
+        judged = result("failed", replace(explanation, next=(_advice_for(ranked[0]),)), ALERT_FAILED)
     elif change.state == "seen":
         judged = replace(result("passed", explanation, found.state), qualifier=found.qualifier)
     else:
         judged = result("inconclusive", explanation, "unknown")
     return replace(judged, later=found.later, callers=found.callers, workloads=found.workloads)
+
+
+def _advice_for(missed: AlertResult) -> Advice:
+    if missed.routing and missed.routing.state == "missed":
+        return _TO_NOTIFY
+    return _TO_CLEAR if missed.cleared else _TO_FIRE
 
 
 def _find_change(reads: Sequence[Answer], start: float, limit: float, *, to_healthy: bool) -> AlertChange:
@@ -109,6 +120,13 @@ def _describe(alert: AlertResult, *, is_named: bool) -> str:
     fired = _describe_change(alert.fired, "fire", "fired", "the injection")
     if alert.cleared is None:
         return f"{subject} {fired}."
+    if alert.routing and alert.routing.state == "missed":
+        return f"{subject} {fired}, but its notification was not sent."
+    if alert.routing and alert.last_change.state == alert.routing.state == "unknown":
+        return f"{subject} {fired}, but its notification may not have been sent."
+    if alert.routing and alert.routing.receivers:
+        noun = "receiver" if len(alert.routing.receivers) == 1 else "receivers"
+        fired += f", was routed to the {noun} {join_first(alert.routing.receivers, MAX_RECEIVERS)}"
     conjunction = "and" if alert.cleared.state == "seen" else "but"
     return f"{subject} {fired}, {conjunction} {_describe_change(alert.cleared, 'clear', 'cleared', 'the revert')}."
 

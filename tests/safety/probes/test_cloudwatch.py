@@ -169,3 +169,24 @@ def test_alarm_without_a_period_is_named(world: World, aws: Aws) -> None:
     composite = {"CompositeAlarms": [{"AlarmName": "any-of", "StateValue": "OK"}]}
     with answering(world.server, "monitoring:DescribeAlarms", lambda request: write_answer(request, composite)):
         assert "any-of has no period" in check(aws, "any-of").caveat
+
+
+def check_alarm(world: World, aws: Aws, kind: str, **fields: object) -> ProbeResult:
+    alarms = {kind: [{"AlarmName": "errors", **fields}]}
+    with answering(world.server, "monitoring:DescribeAlarms", lambda request: write_answer(request, alarms)):
+        return check(aws, "errors")
+
+
+@pytest.mark.parametrize("state", ["PARTIAL_DATA", "EVALUATION_ERROR", "EVALUATION_FAILURE"])
+def test_alarm_that_was_not_fully_evaluated_is_inconclusive(world: World, aws: Aws, state: str) -> None:
+    assert check_alarm(world, aws, "MetricAlarms", StateValue="OK", EvaluationState=state).doubt
+
+
+@pytest.mark.parametrize(
+    ("actions", "is_missed"),
+    [({"ActionsEnabled": True}, False), ({"ActionsEnabled": False}, True), ({"ActionsSuppressedBy": "Alarm"}, True)],
+)
+def test_alarm_without_working_actions_fires_but_notifies_nobody(world: World, aws: Aws, actions, is_missed) -> None:
+    result = check_alarm(world, aws, "CompositeAlarms", StateValue="ALARM", **actions)
+    assert (result.fine, result.doubt) == (False, False)
+    assert bool(result.routing and result.routing.state == "missed") is is_missed

@@ -11,6 +11,7 @@ import pytest
 from hypothesis import given, settings
 from hypothesis import strategies as st
 
+from simian_army.core.evidence.alerts import AlertRouting
 from simian_army.platforms.promql import matcher, parse
 from simian_army.safety.probes.alertmanager import AlertmanagerProbe
 from simian_army.safety.probes.prometheus import PrometheusProbe
@@ -22,6 +23,16 @@ pytestmark = pytest.mark.real
 NAMES = st.text(
     st.characters(exclude_categories=["Cs"], exclude_characters="\ufffd"), min_size=1, max_size=20
 ) | st.text("\\\"'`$.*+?|()[]{}^\n\r\t #,=~!xä", min_size=1, max_size=20)
+ROUTES = """
+route:
+  receiver: "null"
+  group_wait: 1ms
+  routes:
+    - {receiver: pager, matchers: [alertname=Paged]}
+    - {receiver: asleep, matchers: [alertname=Muted], mute_time_intervals: [always]}
+receivers: [{name: "null"}, {name: pager}, {name: asleep}]
+time_intervals: [{name: always, time_intervals: [{weekdays: ["sunday:saturday"]}]}]
+"""
 
 
 @pytest.fixture(scope="module")
@@ -34,9 +45,8 @@ def prometheus(tmp_path_factory: pytest.TempPathFactory) -> Iterator[str]:
 @pytest.fixture(scope="module")
 def alertmanager(tmp_path_factory: pytest.TempPathFactory) -> Iterator[str]:
     folder = tmp_path_factory.mktemp("alertmanager")
-    config = "{route: {receiver: nobody}, receivers: [{name: nobody}]}"
     options = (f"--storage.path={folder / 'data'}", "--cluster.listen-address=")
-    with running("prometheus-alertmanager", folder, config, *options) as url:
+    with running("prometheus-alertmanager", folder, ROUTES, *options) as url:
         yield url
 
 
@@ -54,6 +64,29 @@ def alertmanager(tmp_path_factory: pytest.TempPathFactory) -> Iterator[str]:
 def test_one_number_within_its_limits_is_fine(prometheus: str, query: str, expected: str, *, fine: bool) -> None:
     result = run_probe(PrometheusProbe(server(prometheus), parse(query), 0.0, 1.0))
     assert (result.fine, expected in result.words) == (fine, True), result.words
+
+
+@pytest.mark.parametrize("query", ["ALERTS", 'sum(ALERTS{alertname="A}", alertstate="firing"})', 'ALERTS{job="web"}'])
+def test_advice_for_an_alerts_query_works(prometheus: str, query: str) -> None:
+    result = run_probe(PrometheusProbe(server(prometheus), parse(query), None, 0.0))
+    advised = result.words.split("`")[1]
+    assert advised.count('alertstate="firing"') == 1
+    assert run_probe(PrometheusProbe(server(prometheus), parse(advised), None, 0.0)).fine
+
+
+def test_expected_alert_needs_a_receiver_that_is_not_muted(alertmanager: str) -> None:
+    alerts = [{"labels": {"alertname": name}} for name in ("Paged", "Muted", "Unrouted")]
+    assert server(f"{alertmanager}/api/v2/alerts").post_json(alerts).status == 200
+
+    def check(name: str, receiver: str | None = ""):
+        return run_probe(AlertmanagerProbe(server(alertmanager), (matcher(f"alertname={name}"),), receiver=receiver))
+
+    assert check("Paged", "pager").routing == AlertRouting("seen", ("pager",))
+    assert check("Unrouted").routing == AlertRouting("seen", ("null",))
+    assert check("Unrouted", "pager").routing.state == "missed"
+    until("the route not to pass", lambda: check("Muted").routing.state != "seen", 30)  # `unknown` before version 0.28
+    safety_probe = check("Muted", None)
+    assert (safety_probe.fine, safety_probe.doubt) == (False, False)
 
 
 @settings(max_examples=100)

@@ -106,6 +106,37 @@ def test_silent_alert_fails_the_step_but_not_the_workload(shop):
         assert run_monkey(app, "pods").taken
 
 
+def routed_alert(shop, routes):
+    """Return a stub's responses for an alert that fires during the fault. ``routes`` has each receiver's muting."""
+
+    def respond(request):
+        alert = {"labels": {}, "receivers": [{"name": name} for name in routes], "status": {"mutedBy": []}}
+        if not is_scaled_down(shop):
+            return QUIET
+        if request.path == "/api/v2/alerts":
+            return Reply(200, [alert])
+        groups = [
+            {"receiver": {"name": name}, "alerts": [alert | {"status": {"mutedBy": intervals}}]}
+            for name, intervals in routes.items()
+        ]
+        return Reply(200, groups)
+
+    return respond
+
+
+@pytest.mark.slow
+@pytest.mark.parametrize(
+    ("receiver", "code", "shown"), [("", DONE, "receiver chat,"), (", receiver: pager", FAILED, "(weekends)")]
+)
+def test_result_names_the_receivers_and_fails_for_a_muted_one(shop, monkeypatch, receiver, code, shown):
+    shop.configure()
+    with serving(routed_alert(shop, {"chat": [], "pager": ["weekends"]})) as server:
+        monkeypatch.setattr(ActiveFaults, "is_past_deadline", lambda *_: str(server.requests).count("/groups") > 1)
+        exit_code, report = GameDays(shop).run(step(probe(server.url, f"fires_within: 5m{receiver}"), hold="10m"))
+    assert exit_code == code
+    assert shown in str(explanation(report))
+
+
 def query_result(shop, *values):
     series = [{"metric": {}, "value": [shop.clock.now().timestamp(), str(value)]} for value in values]
     return Reply(200, {"status": "success", "data": {"resultType": "vector", "result": series}})
@@ -218,6 +249,8 @@ def test_step_sends_test_requests_only_on_demand(shop, what, sends_requests):
         (step(probe("http://a"), what="fault: pod-evict, target: shop/web"), "[]", "pod-evict is over in a moment"),
         (step(probe("http://a"), hold="1s"), "[]", "must be shorter than the fault's `hold`, which is 1 s"),
         (step(probe("http://a", "fires_within: 1s, tolerated: true")), "[]", "`tolerated` cannot be used"),
+        (step(probe("http://a", "receiver: pager")), "[]", "applies only to an expected alert"),
+        (step(probe("http://a", "fires_within: 1s, receiver: ''")), "[]", "receiver"),
         (step("{http: 'http://a', fires_within: 1s}"), "[]", "cannot be used with `http`"),
         (step(), f"[{probe('http://a')}]", "only to a step's own probes"),
     ],
@@ -293,5 +326,6 @@ def test_real_alerts(shop, alertmanager, monkeypatch):
     working, misspelt, silenced = alert_results(shop)
     assert code == FAILED
     assert (working.fired.state, working.cleared.state) == ("seen", "seen")
+    assert working.routing.receivers == ("nobody",)
     assert misspelt.fired.state == "missed"
     assert silenced.fired.state == "missed"

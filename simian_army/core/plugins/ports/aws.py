@@ -194,6 +194,8 @@ class Alarm(Value):
     """A CloudWatch alarm. ``scope`` is account/region, and ``state`` is ``OK``, ``ALARM`` or ``INSUFFICIENT_DATA``.
 
     ``window`` is the number of seconds of data that it evaluates; None if it has no period, like a composite alarm.
+    ``evaluation`` is AWS's ``EvaluationState``, such as ``PARTIAL_DATA``; empty if the evaluation was complete.
+    ``actions_off`` is ``disabled`` or ``suppressed`` if the alarm changes its state without notifying anyone.
     """
 
     name: str
@@ -201,6 +203,8 @@ class Alarm(Value):
     state: str
     reason: str
     window: float | None = None
+    evaluation: str = ""
+    actions_off: str = ""
 
 
 def addresses_of_aws(obj: Json) -> list[str]:
