@@ -27,6 +27,7 @@ COLUMNS = (
     ("Phase", "string", ".status.phase", 0),
     ("Step", "string", ".status.step", 0),
     ("Result", "string", ".status.result", 0),
+    ("Qualifier", "string", ".status.qualifier", 0),
     ("Next", "string", ".status.nextTime", 0),
     ("Age", "date", ".metadata.creationTimestamp", 0),
     ("Day", "string", ".status.day", 1),

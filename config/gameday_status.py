@@ -53,6 +53,7 @@ class Status(Struct, frozen=True, rename="camel", omit_defaults=True):
     message: Annotated[str, Meta(description="A human-readable description of the phase or result.")] = ""
     dry_run: Annotated[bool, Meta(description="Whether this is a dry run. A dry run makes no changes.")] = False
     result: Annotated[str, Meta(description="The result: passed, failed, inconclusive or not tested.")] = ""
+    qualifier: Annotated[str, Meta(description="What a pass leaves unproven, such as unmeasured.")] = ""
     day: Annotated[str, Meta(description="The ID of this GameDay's most recent run.")] = ""
     step: Annotated[str, Meta(description="Progress through the steps, such as 2/5.")] = ""
     steps: Annotated[tuple[StepStatus, ...], Meta(description="The state of each step.")] = ()

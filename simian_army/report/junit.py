@@ -103,7 +103,12 @@ def write_period(report: PeriodReport) -> str:
     others = {CAME_BACK: came_back, OPEN_REMEDIES: still_open, "Not tested": untested}
     follow_ups = {name: found for name, found in others.items() if found}
     suites = {report.title: checks, **follow_ups}
-    return _document([_suite(number, name, report.since, suites[name]) for number, name in enumerate(suites)])
+    elements = list[Element]()
+    for number, (name, cases) in enumerate(suites.items()):
+        # A passing test case has no text that could state the limits of the pass.
+        passes = [f"{case.name}: {case.reason}" for case in cases if case.status == "passed"]
+        elements.append(_suite(number, name, report.since, cases, output=passes))
+    return _document(elements)
 
 
 def write_findings(title: str, targets: Sequence[Target], findings: Sequence[Finding], at: datetime) -> str:

@@ -13,7 +13,6 @@ from typing import Any, Literal
 
 from msgspec import to_builtins
 
-from simian_army.core.evidence.fault_evidence import PARTLY_MEASURED
 from simian_army.core.model.entities import Target
 from simian_army.core.model.resilience.experiments import Experiment
 from simian_army.core.model.resilience.model import VerifiedPatch
@@ -22,7 +21,7 @@ from simian_army.core.model.tested_workloads import IMAGES, REVISION, Subject
 from simian_army.core.util.text import counted
 from simian_army.core.util.values import Value, replace
 from simian_army.results.base.explanation import Explanation
-from simian_army.results.base.result import ResultKind, worst_qualifier
+from simian_army.results.base.result import ResultKind, qualified, worst_qualifier
 from simian_army.results.fleet.latest_results import PastResult
 from simian_army.results.fleet.measured import is_test_measured
 from simian_army.results.resilience.closing import UNRECORDED
@@ -152,12 +151,8 @@ class WorkloadCoverage(Value):
 
     @property
     def qualifier(self) -> str:
-        """The limitation of an overall pass. One pass makes up for those that measured less."""
+        """The limitation of an overall pass. One fault's plain pass proves nothing about another fault."""
         qualifiers = {cell.qualifier for test, cell in self.cells.items() if _weight(test, cell) == "passed"}
-        if "" in qualifiers:
-            qualifiers -= {"unmeasured", PARTLY_MEASURED}
-        elif PARTLY_MEASURED in qualifiers:
-            qualifiers.discard("unmeasured")
         return worst_qualifier(qualifiers) if self.state == "passed" else ""
 
     @property
@@ -333,7 +328,16 @@ def cell_of(test: str, results: Sequence[PastResult], workload: Target, now: dat
         return Cell("never run", result.detail, result.run, result.at, qualifier="not tested")
     if result.kind not in TESTED:
         return Cell("inconclusive", result.detail, result.run, result.at)
-    return _conclusive_cell(test, result, workload, now)
+    cell = _conclusive_cell(test, result, workload, now)
+    if cell.state != "passed":
+        return cell
+
+    # A cell has a pass for each dependency and each role. The latest must not hide another's qualifier.
+    cells = [_conclusive_cell(test, each, workload, now) for each in latest_passes]
+    current = [each for each in cells if each.state == "passed"]
+    qualifier = worst_qualifier(each.qualifier for each in current)
+    weakest = next(each for each in current if each.qualifier == qualifier)
+    return replace(weakest, is_measured=any(each.is_measured for each in current))
 
 
 def why_outdated(at: datetime, revision: str, workload: Target, now: datetime) -> str:
@@ -403,7 +407,8 @@ def _conclusive_cell(test: str, result: PastResult, workload: Target, now: datet
     state: State = "passed" if result.kind == "passed" else "failed"
     if reason := _outdated_because(test, result.at, result.subject, workload, now):
         state = "outdated" if state == "passed" else state
-        return Cell(state, f"{result.kind} {reason}", result.run, result.at, is_outdated=state == "failed")
+        detail = f"{qualified(result.kind, result.qualifier)} {reason}"
+        return Cell(state, detail, result.run, result.at, is_outdated=state == "failed")
     cell = Cell(state, result.detail, result.run, result.at, qualifier=result.qualifier, is_measured=result.is_measured)
     return replace(cell, is_unmeasured=result.qualifier == "unmeasured")
 

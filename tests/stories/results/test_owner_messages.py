@@ -77,7 +77,7 @@ def test_failure_and_its_fix_share_an_id(shop: Shop, to: Recipients) -> None:
     failure, fixed = to.owner.got
     assert f"annotate deployment web --overwrite {RETEST}='{run}: TEXT'`" in failure["message"]
     assert f"Owner: {OWNER}" in failure["message"]
-    assert f"FIXED: passed: The failure of shop/web in run {run} is closed." in fixed["title"]
+    assert f"FIXED: passed (unmeasured): The failure of shop/web in run {run} is closed." in fixed["title"]
     assert retest in fixed["message"]
     assert [notice["type"] for notice in to.operators.got] == ["failure"]
     assert f"simian analyse {run}" in to.operators.got[0]["message"]

@@ -89,6 +89,7 @@ def day_status(day: GameDayProgress, ledger: Ledger, probes: Collection[str]) ->
         message=one_line(f"Dry run: no changes are made. {message}" if day.dry_run else message, LONGEST),
         dry_run=day.dry_run or day.result == ONLY_DRY,
         result=result if day.result else "",
+        qualifier=day.qualifier if day.result and result == "passed" else "",
         day=day.id,
         step=f"{day.current or day.first}/{len(steps)}",
         steps=steps,
