@@ -48,15 +48,19 @@ class CallerTraffic(Struct):
     adds_delay: bool = False
     _listed: dict[str, list[Target]] = field(default_factory=dict)
 
-    def find(self, paths: CallPaths) -> Iterator[RequestSource | Reason]:
-        """Yield a ``RequestSource`` for each route of the nearest callers with any, and why others get no requests."""
+    def find(self, paths: CallPaths, visited: Container[str] = ()) -> Iterator[RequestSource | Reason]:
+        """Yield a ``RequestSource`` for each route of the nearest callers with any, and why others get no requests.
+
+        The callers that a journey has ``visited`` need no route.
+        """
         nearest = self._search(paths)
         for group, sources in nearest.routes.items():
             path = self.path_from(paths, group)
             find_excuse = self.excuse_for(group, path)
             yield from (replace(source, path=path, find_excuse=find_excuse) for source in sources)
         for group, gap in nearest.gaps.items():
-            yield replace(gap, text=f"{group}: {gap}", seen=gap.text)
+            if group not in visited:
+                yield replace(gap, text=f"{group}: {gap}", seen=gap.text)
 
     def gaps(self, paths: CallPaths) -> Mapping[str, Reason]:
         """Return why each caller would be measured neither by its own routes nor by those of its callers."""

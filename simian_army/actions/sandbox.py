@@ -18,6 +18,7 @@ from simian_army.core.util.errors import UsageError
 from simian_army.core.util.values import Value
 from simian_army.embedded.demo_cluster import demo_cluster
 from simian_army.embedded.demo_proxies import demo_proxies
+from simian_army.embedded.demo_store import JOURNEYS, demo_store
 from simian_army.embedded.kube.objects import uid_of
 from simian_army.embedded.kube.resources import NAMESPACE
 from simian_army.platforms.kubernetes.settings import SANDBOX
@@ -39,13 +40,13 @@ platforms:
   toxiproxy: {endpoints: ["$proxies"], opt_in: [shop-*]}
 safety:
   budget: {cooldown: 0s, per_day: 1000, max_percent: 50}
-monkeys:
+${journeys}monkeys:
   # These monkeys run only on request. Try `schedule: {every: 2m}`.
   - name: pods
     use: chaos
     on: kubernetes
     schedule: {manual: true}
-    select: {labels: "app!=checkout"}
+    select: {namespaces: [shop], labels: "app!=checkout"}
     with: {fault: pod-evict}
     steady_state: [{http: "$shop/", status: 200, within: 5s}]
   - name: checkout
@@ -110,7 +111,7 @@ def open_sandbox() -> Iterator[Sandbox]:
     Raises:
         UsageError: the sandbox's temporary files, such as its kubeconfig, cannot be written.
     """
-    with demo_cluster() as cluster, demo_proxies() as proxies:
+    with demo_cluster() as cluster, demo_store(cluster), demo_proxies() as proxies:
         uid = uid_of(cluster.cluster.get(NAMESPACE, "", "kube-system"))
         try:
             sandbox = _write_files(
@@ -141,7 +142,7 @@ def _write_files(**values: str) -> Sandbox:
     sandbox = Sandbox(folder / "simian.yaml", folder / "kubeconfig", folder / "agent.log")
     (folder / "simian.key").touch(mode=0o600)
     (folder / "simian.key").write_text(secrets.token_hex(32))
-    sandbox.config.write_text(CONFIG.substitute(values))
+    sandbox.config.write_text(CONFIG.substitute(values, journeys=JOURNEYS))
     (folder / "practice.yaml").write_text(PRACTICE.substitute(values))
     sandbox.kubeconfig.write_text(_kubeconfig(values["cluster"]))
     return sandbox

@@ -117,6 +117,7 @@ def add_engine(fleet: Fleet, start_watchdog: Callable[[], None] | None = None) -
             pods=pod_sources,
             checked_pods=partial(_checked_pods, kubernetes),
             caller_traffic=partial(_caller_traffic, fleet, pod_sources),
+            journey_traffic=partial(_journey_traffic, fleet),
             real_work=_real_work(fleet, pod_sources),
             has_opted_in=partial(has_opted_in, engine_context, partial(monkey_of_held_fault, monkeys)),
         )
@@ -185,6 +186,13 @@ def _caller_traffic(
 
     if kubernetes := kubernetes_of(fleet.platforms):
         yield from caller_traffic(fleet, kubernetes, sources[KUBERNETES](), run, fault)
+
+
+def _journey_traffic(fleet: Fleet, run: Run, fault: Fault) -> Iterator[RequestSource | Reason]:
+    if fleet.context.loaded.settings.journeys:
+        from simian_army.app.journey_traffic import journey_traffic
+
+        yield from journey_traffic(fleet, run, fault)
 
 
 def _real_work(fleet: Fleet, sources: Mapping[str, Callable[[], PodSource]]) -> partial[RealWorkWatch] | None:

@@ -3,13 +3,16 @@
 from __future__ import annotations
 
 from collections.abc import Iterator
+from typing import TYPE_CHECKING
 
 from simian_army.agent.temporary_monkeys import monkey_of_held_fault
 from simian_army.app.fleet import Fleet
 from simian_army.core.events.event import Run
 from simian_army.core.model.entities import Fault, Target
+from simian_army.core.model.journeys import visited_callers
 from simian_army.core.model.kubernetes.pods import PodSource
 from simian_army.core.model.reasons import Code, Reason
+from simian_army.core.plugins.protocols import ConfiguredMonkey
 from simian_army.core.util.values import replace
 from simian_army.engine.check import allows_fault
 from simian_army.engine.evidence.pod_watch import find_callers
@@ -20,6 +23,9 @@ from simian_army.platforms.kubernetes.platform import Kubernetes
 from simian_army.platforms.kubernetes.pod_feeds import PodFeeds
 from simian_army.safety.protected import protection
 
+if TYPE_CHECKING:
+    from simian_army.safety.probes.callers import CallerTraffic
+
 
 def pod_source(fleet: Fleet, cluster: Kubernetes, *, for_pods: bool = False) -> PodSource:
     """Return the object that watches a cluster's pods and finds their callers.
@@ -27,6 +33,7 @@ def pod_source(fleet: Fleet, cluster: Kubernetes, *, for_pods: bool = False) -> 
     ``for_pods`` makes it find all callers of a pod, even if no configured monkey measures callers.
     """
     # A measured caller must not be blamed on one run while another evicts a pod of any of its dependencies.
+    for_pods = for_pods or bool(fleet.context.loaded.settings.journeys)
     for_pods = for_pods or any(monkey.measures.includes_callers for monkey in fleet.monkeys_by_name.values())
     finds_all = for_pods or fleet.context.loaded.settings.counters is not None
     search = replace(fleet.caller_search(), always_reads_dependents=finds_all)
@@ -39,23 +46,31 @@ def caller_traffic(
     fleet: Fleet, cluster: Kubernetes, source: PodSource, run: Run, fault: Fault
 ) -> Iterator[RequestSource | Reason]:
     """Yield a ``RequestSource`` for each route of a fault's callers, and a reason for each caller that gets none."""
+    monkey = _monkey_of(fleet, run, fault)
+    if monkey is not None and monkey.by_hand:
+        source = pod_source(fleet, cluster, for_pods=True)
+    callers = find_callers(source, run, fault, fleet.kinds.criteria(fault), fault.others)
+    visited = visited_callers(fleet.engine_context.find_journeys(), callers.paths)
+    yield from traffic_to_callers(fleet, cluster, run, fault).find(callers.paths, visited)
+    yield from (Reason(Code.UNREADABLE, gap) for gap in callers.gaps)
+
+
+def traffic_to_callers(fleet: Fleet, cluster: Kubernetes, run: Run, fault: Fault) -> CallerTraffic:
+    """Return the object that decides which of a fault's callers get requests."""
     from simian_army.safety.probes.callers import CallerTraffic  # an eviction must not wait for this import
 
-    context = fleet.engine_context
     safety = fleet.context.loaded.settings.safety
     protected = tuple(safety.protected)
-
-    monkey = fleet.monkeys_by_name.get(run.entry) or monkey_of_held_fault(fleet.monkeys, run.entry, fault.kind)
+    monkey = _monkey_of(fleet, run, fault)
 
     def has_opted_in(pod: Target) -> bool:
         is_protected = not protection(protected, pod.scope).allowed
-        return monkey is not None and not is_protected and allows_fault(context, monkey, fault, pod)
+        return monkey is not None and not is_protected and allows_fault(fleet.engine_context, monkey, fault, pod)
 
-    if monkey is not None and monkey.by_hand:
-        source = pod_source(fleet, cluster, for_pods=True)
     criteria = fleet.kinds.criteria(fault)
-    callers = find_callers(source, run, fault, criteria, fault.others)
     timeout = HANG if criteria.stays_in_service else 0.0
-    traffic = CallerTraffic(cluster, has_opted_in, timeout, safety.max_tolerance, adds_delay=criteria.delay_ms > 0)
-    yield from traffic.find(callers.paths)
-    yield from (Reason(Code.UNREADABLE, gap) for gap in callers.gaps)
+    return CallerTraffic(cluster, has_opted_in, timeout, safety.max_tolerance, adds_delay=criteria.delay_ms > 0)
+
+
+def _monkey_of(fleet: Fleet, run: Run, fault: Fault) -> ConfiguredMonkey | None:
+    return fleet.monkeys_by_name.get(run.entry) or monkey_of_held_fault(fleet.monkeys, run.entry, fault.kind)

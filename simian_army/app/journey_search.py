@@ -10,14 +10,19 @@ from simian_army.app.cluster import kubernetes_of
 from simian_army.app.workloads import search_cluster, search_operators_pods
 from simian_army.core.model.entities import Selector, Target
 from simian_army.core.model.journeys import Journey, JourneyReach
+from simian_army.core.model.reasons import NO_REASON, Code, Reason
 from simian_army.core.model.targets import NamedScope, group_label, is_called, resolve
 from simian_army.core.plugins.protocols import Platform
 from simian_army.core.util.clock import Clock
 from simian_army.core.util.errors import PlatformError, UsageError
+from simian_army.core.util.values import replace
 from simian_army.platforms.kubernetes.callers import CallerSearch
+from simian_army.platforms.kubernetes.service_address import find_address
 
 OTHER_KINDS = {"aws": ("asg", "service", "database", "cache", "instance", "load-balancer"), "toxiproxy": ("proxy",)}
 """The kinds of target that are searched, in this order, while Kubernetes has no workload for a name."""
+
+_SET_URL = "set the journey's `url`"
 
 
 class JourneySearch(Struct):
@@ -91,6 +96,7 @@ class JourneySearch(Struct):
 
         targets = {workload.group: workload for workload in workloads if workload.group in called}
         targets |= {group_label(workload): workload for workload in named.values()}
+        address = self._find_url(journey, start)
         return JourneyReach(
             journey,
             start=group_label(start) if start else "",
@@ -98,9 +104,24 @@ class JourneySearch(Struct):
             optional=full_names(journey.optional),
             called=frozenset(called),
             unknown=unknown,
+            url=address if isinstance(address, str) else "",
+            obstacle=address if isinstance(address, Reason) else NO_REASON,
             gaps=tuple(dict.fromkeys(gaps)),
             targets=targets,
         )
+
+    def _find_url(self, journey: Journey, start: Target | None) -> str | Reason:
+        if journey.workload and start is None:
+            return Reason(Code.NO_SERVICE, f"its workload {journey.workload} was not found")
+        if journey.url:
+            return journey.url
+        from simian_army.safety.probes.traffic import reachable  # loads the HTTP client
+
+        cluster = kubernetes_of(self.platforms)
+        if not (cluster and start and start.platform == cluster.name):
+            return Reason(Code.NO_SERVICE, f"{journey.workload} has no Service; {_SET_URL}")
+        address = reachable(find_address(cluster, start), cluster)
+        return replace(address, text=f"{address}; {_SET_URL}") if isinstance(address, Reason) else address.url
 
 
 def _names(journey: Journey) -> list[str]:

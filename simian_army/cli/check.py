@@ -28,7 +28,7 @@ from simian_army.cli.common.names import with_short_names
 from simian_army.core.model.entities import ASKED, GRANTED, NOTE, Evidence
 from simian_army.core.model.protocol_version import COMMAND, describe_mismatch
 from simian_army.core.model.proxy_faults import RESTART_FAULT
-from simian_army.core.util.errors import ConfigError, SimianError
+from simian_army.core.util.errors import ConfigError, SimianError, UsageError
 from simian_army.core.util.printed_commands import simian
 from simian_army.ledger.sqlite import network_file_system
 from simian_army.results.base.phrases import describe_halt
@@ -46,6 +46,10 @@ def check(
         bool, typer.Option("--all", help="List every granted permission, and how each workload is measured.")
     ] = False,
     notify: Annotated[bool, typer.Option("--notify", help="Send a test message to every notifier.")] = False,
+    journey: Annotated[
+        str | None,
+        typer.Option("--journey", metavar="NAME", help="Only make one real visit of this journey, even in a dry run."),
+    ] = None,
     chart: Annotated[
         str,
         typer.Option(
@@ -63,6 +67,10 @@ def check(
     Each line reports a passed check or suggests a fix. A question mark (?) flags a valid setting that may not do what
     you intend. Exit code 1 means that problems were found.
     """
+    if journey is not None:
+        if chart or notify:
+            raise UsageError("--journey cannot be combined with --chart or --notify; run them separately")
+        return _visit(config, journey, as_json=as_json)
     if chart or encoded:
         _check_chart(chart, encoded or (), as_json=as_json)
         return 0
@@ -82,6 +90,19 @@ def check(
         fine = f"no problems found; use `{simian('plan')}` to see upcoming runs"
         result = f"{output.count(problems, 'problem')} found" if problems else fine
         output.say(f"{output.count(asked, 'question')}, {result}" if asked else result, "bold")
+    return 1 if problems else 0
+
+
+def _visit(config: Path, journey: str, *, as_json: bool) -> int:
+    from simian_army.actions.check.journeys import try_journey
+
+    problems = 0
+    with open_context(read_config(config)) as context, build_fleet(context, snapshot=True) as fleet:
+        for evidence in try_journey(fleet, journey):
+            problems += not evidence.holds
+            _print(evidence, as_json=as_json)
+    if not as_json:
+        output.say(f"{output.count(problems, 'problem')} found" if problems else f"the journey {journey} works", "bold")
     return 1 if problems else 0
 
 
@@ -119,6 +140,7 @@ def _checks(config: Path, *, notify: bool, lists_all: bool) -> Iterator[Evidence
         yield from _check_pauses(context)
         yield from _check_earlier_ledgers(context)
         yield from check_notices(context, send=notify)
+        from simian_army.actions.check.journeys import check_journeys
         from simian_army.actions.check.measurements import check_measurements
         from simian_army.app.agent import build_agent
         from simian_army.cli.common.feature_tasks import feature_tasks
@@ -141,6 +163,7 @@ def _checks(config: Path, *, notify: bool, lists_all: bool) -> Iterator[Evidence
             yield from about_immune
             yield from target_questions(loaded, list(app.monkeys_by_name.values()), app.engine.context, watched)
             yield from check_rules(list(app.monkeys_by_name.values()))
+            yield from check_journeys(app)
             if kubernetes := kubernetes_of(app.platforms):
                 yield from cluster_questions(loaded, kubernetes)
                 yield from check_measurements(app, kubernetes, lists_all=lists_all)

@@ -14,6 +14,7 @@ from simian_army.app.context import Context, open_context, read_config_for_readi
 from simian_army.app.coverage import read_coverage
 from simian_army.app.dependency_impact import read_impact
 from simian_army.app.fleet import Fleet, build_fleet
+from simian_army.app.journey_tables import read_journey_table
 from simian_army.cli.common.impact_output import print_impact
 from simian_army.cli.coverage_screen import print_coverage
 from simian_army.core.util.clock import SystemClock
@@ -22,11 +23,13 @@ from simian_army.core.util.text import quoted, suggest_or_list
 from simian_army.core.util.values import Value
 from simian_army.report import coverage as text
 from simian_army.report.dependency_impact import summary
+from simian_army.report.journey_table import headline
 from simian_army.results.base.result import EXIT_CODES
 from simian_army.results.fleet.coverage import Coverage
 from simian_army.results.fleet.dependency_impact import parse_dependency
 from simian_army.terminal import output
 from simian_army.terminal.fleets import FleetResult, config_files, for_each_fleet, is_several
+from simian_army.terminal.journey_table import print_journey_table
 from simian_army.terminal.options import DEFAULT_CONFIGS, AsJson, ConfigFiles, Namespace, Owner, as_paths
 from simian_army.terminal.personal import KubeContext, config_paths
 
@@ -53,6 +56,10 @@ def coverage(
             help="Instead of the table, show what breaks if this Service, or an external host, fails.",
         ),
     ] = None,
+    journey: Annotated[
+        str | None,
+        typer.Option("--journey", metavar="NAME", help="Instead of the table, show which services this journey needs."),
+    ] = None,
     fail_under: Annotated[
         float | None,
         typer.Option(
@@ -75,6 +82,9 @@ def coverage(
 ) -> int:
     """Show each workload's latest test and fault results, and its unresolved weaknesses. Nothing is changed."""
     minimum = _read_minimum(fail_under, measured=measured)
+    if journey is not None:
+        _check_journey(owner, namespace, file, dependency, fail_under)
+        return _show_journey(config_paths(as_paths(config), kube_context), journey, as_json=as_json)
     if dependency is not None:
         _check_dependency(dependency, file, fail_under)
         return _show_impact(config_paths(as_paths(config), kube_context), dependency, owner, namespace, as_json=as_json)
@@ -184,6 +194,29 @@ def _show_impact(paths: Sequence[Path], name: str, owner: str | None, namespace:
     result = show(paths[0])
     if not as_json:
         output.say(result.summary, "bold")
+    return 0
+
+
+def _check_journey(*other_options: object) -> None:
+    if any(option is not None for option in other_options):
+        raise UsageError("--journey cannot be combined with filters, --output or --fail-under; to save it, use --json")
+
+
+def _show_journey(paths: Sequence[Path], name: str, *, as_json: bool) -> int:
+    """Print a journey's table for each fleet."""
+
+    def show(config: Path) -> FleetResult:
+        with output.working("reading workloads and results ..."), _open_fleet(config) as fleet:
+            table = read_journey_table(fleet, name)
+        if as_json:
+            output.dump(table.as_json())
+        else:
+            print_journey_table(table)
+        return FleetResult(headline(table), 0)
+
+    if is_several(paths):
+        return for_each_fleet(paths, show, "journey unknown", as_json=as_json)
+    show(paths[0])
     return 0
 
 

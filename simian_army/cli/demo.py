@@ -14,10 +14,12 @@ from typing import Annotated
 
 import typer
 
+from simian_army.actions.check.journeys import try_journey
 from simian_army.actions.lead_fleet import wait_until_settled
 from simian_army.agent.resilience import monkey_for_test
 from simian_army.app.build import App, build_app
 from simian_army.app.context import open_context, read_config
+from simian_army.app.journey_tables import find_journey
 from simian_army.core.events.event import AuditEvent, Phase
 from simian_army.core.events.payloads.base import EventData
 from simian_army.core.events.payloads.faults import EndData
@@ -27,6 +29,7 @@ from simian_army.core.util.printed_commands import installation
 from simian_army.embedded.aws import EMULATOR
 from simian_army.embedded.demo_cluster import add_workload_with_deleted_image
 from simian_army.embedded.demo_proxies import DemoProxies, request_seconds
+from simian_army.embedded.demo_store import JOURNEYS, demo_store
 from simian_army.engine.decisions.guards import denials
 from simian_army.engine.model import FiredRun
 from simian_army.results.base.phrases import short_names
@@ -89,7 +92,7 @@ def demo(
         app.fault_holder.start()
         failing = _evict_without_image(app)  # its `recovery_limit` passes during the other steps
         aws_steps = [_stop_instance] if aws else []
-        steps = [_evict, _respect_budget, _cordon, *aws_steps, _slow_down, _check_conformity, _test_shutdown]
+        steps = [_evict, _respect_budget, _cordon, *aws_steps, _slow_down, _check_conformity, _test_shutdown, _order]
         for number, step in enumerate(steps, 1):
             output.say(f"\n{number}. {step.__doc__}", "bold")
             step(app)
@@ -176,6 +179,14 @@ def _test_shutdown(app: App) -> None:
             _print_line(*(("fix tried", weakness.patch.verified) if weakness.patch else ("advice", weakness.advice)))
 
 
+def _order(app: App) -> None:
+    """A journey places an order. It judges every fault on the services behind it."""
+    with demo_store(app.connected.servers["kubernetes"]):
+        for step in try_journey(app, "order"):
+            _print_line("ok" if step.holds else "FAILED", step.detail)
+        _print_line("covers", ", ".join(sorted(map(short_names, find_journey(app, "order").covered))))
+
+
 def _evict_without_image(app: App) -> FiredRun:
     """Evict a pod whose replacement cannot start, without waiting for the result."""
     add_workload_with_deleted_image(app.connected.servers["kubernetes"], "orders")
@@ -239,7 +250,7 @@ def _write_config(folder: Path, *, aws: bool) -> Path:
     config = folder / "simian.yaml"
     key = folder / "simian.key"
     text = CONFIG.replace("platforms:\n", "platforms:\n  aws: {embedded: true}\n") + CLOUD if aws else CONFIG
-    config.write_text(text)
+    config.write_text(text + JOURNEYS)
     key.touch(mode=0o600)
     key.write_text(KEY)
     return config

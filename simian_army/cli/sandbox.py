@@ -89,6 +89,9 @@ def _print_commands(files: Sandbox) -> None:
     output.say("Run the chaos, latency and conformity monkeys:", "bold")
     for arguments in ("once pods", "once slow --target shop-web --hold 10s", "once rules"):
         output.command(simian(arguments), 3)
+    output.say("Place an order, and find out which services it needs:", "bold")
+    for arguments in ("check --journey order", "coverage --journey order"):
+        output.command(simian(arguments), 3)
     output.say("Look around, and find a weakness before a monkey does:", "bold")
     test = simian("test shop/web --only shutdown --request /products")
     for command in (kubectl("get pods"), simian("why shop/web"), simian("status"), test):

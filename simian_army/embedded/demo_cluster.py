@@ -35,27 +35,26 @@ def demo_objects(web_labels: dict[str, str] | None = None, web_annotations: dict
     The arguments are extra labels and annotations for the ``web`` Deployment. That Deployment has opted in to faults,
     and is the only workload on ``node-a`` apart from a DaemonSet.
     """
-    web = _deployment("shop", "web", 4, OPT_IN, node="node-a", labels=web_labels)
+    web = deployment("shop", "web", 4, OPT_IN, node="node-a", labels=web_labels)
     if web_annotations:
         web["metadata"]["annotations"] = web_annotations
     return [
         *(_node(name) for name in ("node-a", "node-b", "node-c")),
         {"apiVersion": "v1", "kind": "Namespace", "metadata": {"name": "shop"}},
         web,
-        _deployment("shop", "cart", 3, OPT_IN, node="node-b", labels={"simian-army/opt-out": "true"}),
-        _deployment("shop", "search", 2, {}, node="node-b"),
-        _deployment("shop", "checkout", 2, OPT_IN, node="node-c"),
-        _deployment("kube-system", "dns", 2, OPT_IN, node="node-b"),
+        deployment("shop", "cart", 3, OPT_IN, node="node-b", labels={"simian-army/opt-out": "true"}),
+        deployment("shop", "search", 2, {}, node="node-b"),
+        deployment("shop", "checkout", 2, OPT_IN, node="node-c"),
+        deployment("kube-system", "dns", 2, OPT_IN, node="node-b"),
         _budget("shop", "checkout", 2),
-        _service("shop", "web"),
+        service("shop", "web"),
         _log_agent("shop"),
     ]
 
 
 def add_workload_with_deleted_image(server: KubeServer, name: str) -> None:
     """Start a Deployment in the demo cluster, and then delete its image, so that no replacement pod can start."""
-    deployment = _deployment("shop", name, 3, OPT_IN, node="node-b")
-    server.apply(deployment)
+    server.apply(deployment("shop", name, 3, OPT_IN, node="node-b"))
     server.settle(START_TIMEOUT)
     kubelet = server.manager.kubelet
     assert isinstance(kubelet, DemoKubelet)  # noqa: S101 - `demo_cluster` has set it
@@ -66,9 +65,10 @@ def _node(name: str) -> Json:
     return {"apiVersion": "v1", "kind": "Node", "metadata": {"name": name, "labels": {"kubernetes.io/hostname": name}}}
 
 
-def _deployment(
+def deployment(
     namespace: str, name: str, replicas: int, template: dict[str, str], node: str, labels: dict[str, str] | None = None
 ) -> Json:
+    """Return a Deployment whose pods run on ``node``, and have the ``template`` labels."""
     app_label = {"app": name}
     return {
         "apiVersion": "apps/v1",
@@ -96,7 +96,8 @@ def _budget(namespace: str, app: str, least: int) -> Json:
     }
 
 
-def _service(namespace: str, app: str) -> Json:
+def service(namespace: str, app: str) -> Json:
+    """Return the Service in front of a Deployment."""
     return {
         "apiVersion": "v1",
         "kind": "Service",

@@ -83,7 +83,7 @@ class EvidenceSources(Value):
     - ``pods`` maps each platform to the object that reads its pods.
     - ``checked_pods`` returns the pods that the guards have just read, by UID.
     - ``has_opted_in`` returns whether one of the target's client pods has opted in to the fault.
-    - ``caller_traffic`` finds the routes on which to measure a fault's callers.
+    - ``caller_traffic`` finds the routes on which to measure a fault's callers, and ``journey_traffic`` its journeys.
     - ``real_work`` creates the reader of real requests and workers' progress, if the configuration has counters.
     """
 
@@ -92,6 +92,7 @@ class EvidenceSources(Value):
     pods: Mapping[str, Callable[[], PodSource]] = {}
     has_opted_in: Callable[[HeldFault, Target], bool] = lambda _held, _pod: False
     caller_traffic: FindCallerTraffic = lambda _run, _fault: ()
+    journey_traffic: FindCallerTraffic = lambda _run, _fault: ()
     real_work: Callable[[Mapping[Key, TrackedFault], Callable[..., None]], RealWorkWatch] | None = None
     checked_pods: Callable[[], Mapping[str, PodState]] = dict
 
@@ -115,7 +116,7 @@ class FaultTracker:
         self.recovery = GroupRecoveryCheck(
             context, readers.health, readers.groups_health, self.pods.correct_health, active.is_reverting
         )
-        self.measurements = RunMeasurements(context, outbox.write, end, readers.caller_traffic)
+        self.measurements = RunMeasurements(context, outbox.write, end, readers.caller_traffic, readers.journey_traffic)
         self.counters = readers.real_work(active.records, outbox.write) if readers.real_work else None
         self._sources: dict[SourceName, Source] = {
             "recovery": self.recovery,

@@ -57,5 +57,6 @@ def has_outage(stream: RequestStream) -> bool:
 
 
 def _seconds(source: RequestSource, period: float) -> float:
-    """Callers and cut-off pods get a lower rate, but need a full baseline: four requests show little but noise."""
-    return period * RATE / source.rate if source.objection or source.is_cut_off else period
+    """Some routes get a lower rate, but need a full baseline: four requests show little but noise."""
+    has_low_rate = source.objection or source.is_cut_off or source.journey
+    return period * RATE / source.rate if has_low_rate else period

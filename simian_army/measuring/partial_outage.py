@@ -31,7 +31,7 @@ def judged_requests(requests: Sequence[SentRequest], fault: FaultTimeline) -> li
     return [request for request in requests if request.at >= fault.allowed_until and not fault.is_reverted(request.at)]
 
 
-def find_majority(judged: Sequence[SentRequest], earliest: float) -> Sequence[SentRequest]:
+def find_majority(judged: Sequence[SentRequest], earliest: float, steps: int = 1) -> Sequence[SentRequest]:
     """Return the requests up to the first moment at which clearly more than half had failed; empty if there was none.
 
     Errors may arrive before slow successes, so a request from the time ``earliest`` or later must have ended.
@@ -42,12 +42,12 @@ def find_majority(judged: Sequence[SentRequest], earliest: float) -> Sequence[Se
     for sent, request in enumerate(ended, 1):
         failed += request.has_failed
         has_lasted = has_lasted or request.at >= earliest
-        if has_lasted and _is_majority(failed, sent, FAILS_FROM):
+        if has_lasted and _is_majority(failed, sent, FAILS_FROM, steps):
             return ended[:sent]
     return ()
 
 
-def find_gap(requests: Sequence[SentRequest], fault: FaultTimeline, timeout: float) -> str:
+def find_gap(requests: Sequence[SentRequest], fault: FaultTimeline, timeout: float, steps: int = 1) -> str:
     """Return why a caller's requests cannot rule out an outage, if they cannot. ``timeout`` is its owner's."""
     judged = judged_requests(requests, fault)
     seconds = (fault.revert or 0) - fault.allowed_until
@@ -56,7 +56,7 @@ def find_gap(requests: Sequence[SentRequest], fault: FaultTimeline, timeout: flo
         return f"requests waited, and the fault was too short for their {timeout:g} s timeout; increase `hold`"
     if seconds <= HANG:
         return f"the fault ended within {HANG:g} s of its `allowance`; increase `hold`"
-    if _is_majority(sum(request.has_failed for request in judged), len(judged), DOUBTFUL_FROM):
+    if _is_majority(sum(request.has_failed for request in judged), len(judged), DOUBTFUL_FROM, steps):
         majority = describe_failures(judged)
         return f"{majority} on a caller's route, which may be more than the dead pod's share; increase `hold`"
     return ""
@@ -67,5 +67,6 @@ def describe_failures(requests: Sequence[SentRequest]) -> str:
     return f"{sum(request.has_failed for request in requests)} of {len(requests)} requests failed"
 
 
-def _is_majority(failed: int, sent: int, deviations: int) -> bool:
-    return failed > (sent + deviations * sqrt(sent)) / 2
+def _is_majority(failed: int, sent: int, deviations: int, steps: int) -> bool:
+    share = 1 - 0.5**steps  # each step of a visit may meet the dead pod
+    return failed > sent * share + deviations * sqrt(sent * share * (1 - share))

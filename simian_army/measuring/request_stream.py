@@ -127,6 +127,7 @@ class RequestSource(Value):
     - ``read_stalls``: returns the total seconds for which this process has been unable to run.
     - ``has_left``: set only if the requests go to one pod; reads whether that pod is being deleted, or is gone.
     - ``path``: how a caller's requests reach the fault's target. ``known_uses``: the workloads that they surely reach.
+    - ``journey``: the journey's name, if each request is one of its visits.
     - ``find_excuse``: reads whether another user's change explains a failure, given the workloads of the run's targets.
     """
 
@@ -144,6 +145,7 @@ class RequestSource(Value):
     has_left: Callable[[], bool] | None = None
     path: CallPath | None = None
     known_uses: frozenset[str] = frozenset()
+    journey: str = ""
     find_excuse: Callable[[Container[str]], Reason] = lambda _ours: NO_REASON
 
     @property

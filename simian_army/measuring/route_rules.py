@@ -77,6 +77,7 @@ class RouteLimits(Value):
       pod that is cut off from a dependency, or to its sibling.
     - ``timeout``: the seconds after which a request is abandoned.
     - ``recovers_by``: the Unix time until which a configured probe may fail, because of its ``recovers_within``.
+    - ``steps``: how many HTTP requests count as one, as in a journey's visit.
     """
 
     role: Literal["service", "caller", "configured", "cut-off pod", "sibling"] = "service"
@@ -84,6 +85,7 @@ class RouteLimits(Value):
     owner: OwnerLimits = NO_LIMITS
     unit: Unit = "requests"
     recovers_by: float = -inf
+    steps: int = 1
 
 
 class Finding(Value):
@@ -336,7 +338,8 @@ def hang(route: _Route) -> Finding | None:
     timeout = route.limits.timeout
     for fault in route.partial_outages() if timeout >= HANG else ():  # an earlier fault may have started the route
         for failure in partial_outage.judged_requests(route.failures, fault):
-            if failure.seconds >= timeout:
+            # Several steps can add up to the timeout, although none of them hung.
+            if failure.seconds >= timeout and (route.limits.steps == 1 or failure.error == "timed out"):
                 return _outage(f"requests hung for {timeout:g} s", failure, fault)
     return None
 
@@ -358,7 +361,7 @@ def majority(route: _Route) -> Finding | None:
     for fault in route.partial_outages():
         judged = partial_outage.judged_requests(route.requests, fault)
         earliest = fault.allowed_until + max(HANG, route.limits.owner.timeout or 0)
-        if proof := partial_outage.find_majority(judged, earliest):
+        if proof := partial_outage.find_majority(judged, earliest, route.limits.steps):
             # Even a sound caller loses requests from the start, so only the last of these dates the harm.
             return _outage(partial_outage.describe_failures(proof), proof[-1], fault)
     return None

@@ -191,12 +191,14 @@ class RunMeasurements(Struct):
     - ``write`` writes events to the ledger.
     - ``revert_faults`` reverts a run's faults for the given reason.
     - ``caller_traffic`` is like ``find_traffic``, for the callers of a fault's target.
+    - ``journey_traffic`` does the same for the journeys that cover it.
     """
 
     context: MeasureContext
     write: Callable[..., None]
     revert_faults: Callable[[str, Reason, str], object]
     caller_traffic: FindCallerTraffic
+    journey_traffic: FindCallerTraffic = lambda _run, _fault: ()
     _runs: dict[str, MeasuredRun] = field(default_factory=dict)
     _lock: threading.RLock = field(default_factory=threading.RLock)
 
@@ -307,8 +309,9 @@ class RunMeasurements(Struct):
         target = fault.target
         measures = run.measures
         criteria = self.context.kinds.criteria(fault)
+        journeys = list(self.journey_traffic(run, fault)) if measures.sends_requests else []
         if criteria.cut_port:  # callers would only repeat a share of that pod's errors
-            return list(self.context.find_pod_traffic(target)) if measures.sends_requests else []
+            return [*self.context.find_pod_traffic(target), *journeys] if measures.sends_requests else []
 
         stops_service = self.context.kinds.options[fault.kind].stops_service(fault.kind, fault.params)
         measures_target = measures.traffic if stops_service else measures.includes_targets
@@ -323,7 +326,7 @@ class RunMeasurements(Struct):
         if stops_service and measures.callers and not measures_target:
             text = f"{target.group or target}: the fault takes its Service down, so only callers get requests"
             routes.append(Reason(Code.NO_ROUTE, text))
-        return routes
+        return [*routes, *journeys]
 
     def _end_injection(self, run: MeasuredRun, target: Target) -> None:
         with self._lock:

@@ -25,6 +25,7 @@ from simian_army.measuring.probe_record import ProbeRecord
 from simian_army.measuring.request_stream import RequestSource, RequestStream, SendsRequests
 from simian_army.measuring.route_rules import HEALTHY, Finding, RouteCode, RouteLimits, RouteVerdict, judge_route
 from simian_army.measuring.timeline import FaultTimeline, Milestone
+from simian_army.measuring.visit_stream import VisitSource, VisitStream
 from simian_army.results.base.measurements import (
     JUDGE,
     Answer,
@@ -155,7 +156,11 @@ class SteadyStateRecord(Struct):
         named = self._by_name(sources)
         gaps = list[Reason]()
         clock = self.event_factory.clock
-        new = [self.stream_type(source, clock) for name, source in named.items() if name not in self.streams]
+        new = [
+            (VisitStream if source.journey else self.stream_type)(source, clock)
+            for name, source in named.items()
+            if name not in self.streams
+        ]
         baseline.measure_baselines(new, EVERY)
         for stream in new:
             name = stream.source.template.probe
@@ -353,6 +358,9 @@ class SteadyStateRecord(Struct):
                 probe = with_requests(probe, stream, self.timelines.get(target))
                 probe = _with_path(probe, self.paths.get((result.probe, target)), stream.source.accountable)
                 probe = replace(probe, known_uses=tuple(sorted(stream.source.known_uses)))
+            if isinstance(stream, VisitStream):
+                visits = stream.evidence(self.timelines.get(target), target)
+                probe = replace(probe, visits=replace(visits, has_other_faults=len(self.causes[result.probe]) > 1))
             evidence.append(probe)
         return tuple(evidence)
 
@@ -366,7 +374,9 @@ class SteadyStateRecord(Struct):
         callers = self.callers_of(target)
         for stream in callers:
             limits = stream.source.limits
-            gap = partial_outage.find_gap(list(stream.history), timeline, limits.timeout or 0)
+            gap = partial_outage.find_gap(
+                list(stream.history), timeline, limits.timeout or 0, _limits(stream.source).steps
+            )
             if gap and not limits.replaces_outage_rules:
                 return gap
         return "" if callers else partial_outage.find_gap((), timeline, 0)
@@ -721,6 +731,14 @@ def _with_path(probe: ProbeEvidence, path: CallPath | None, accountable: str) ->
 
 
 def _limits(source: RequestSource) -> RouteLimits:
+    limits = _usual_limits(source)
+    if not isinstance(source, VisitSource):
+        return limits
+    role = "cut-off pod" if source.meets_cut_off_pod else limits.role
+    return replace(limits, role=role, timeout=min(source.step_timeouts), steps=len(source.step_timeouts))
+
+
+def _usual_limits(source: RequestSource) -> RouteLimits:
     if source.is_cut_off:
         return RouteLimits("cut-off pod", source.timeout, source.limits, source.unit)
     if source.has_left:

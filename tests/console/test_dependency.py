@@ -47,3 +47,11 @@ def test_page_fits_and_is_accessible(shop, visitor, tabs, size):
     page.get_by_role("heading", name="Measured", exact=True).wait_for()
     assert page.evaluate("document.documentElement.scrollWidth <= innerWidth")
     assert not barriers(page)
+
+
+@pytest.mark.slow
+def test_page_shows_each_journeys_table(shop, request):
+    shop.configure(more="journeys: {order: {url: 'http://127.0.0.1:9', required: [shop/cart], steps: [GET /]}}")
+    text = request.getfixturevalue("visitor").get("/dependency").text
+    assert "order needs 1 of 1 service (1 declared)" in text
+    assert "required (declared)" in text

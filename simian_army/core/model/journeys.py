@@ -1,12 +1,14 @@
 """Journeys: what a user does, as a list of HTTP requests, and the workloads that the configuration names for each."""
 
 import re
-from collections.abc import Callable, Mapping
+from collections.abc import Callable, Iterable, Mapping
 from typing import Any
 
 from msgspec import field
 
+from simian_army.core.model.call_paths import CallPaths
 from simian_army.core.model.entities import Target
+from simian_army.core.model.reasons import NO_REASON, Reason
 from simian_army.core.util.values import Value
 
 UUID = "uuid"
@@ -110,6 +112,7 @@ class JourneyReach(Value):
     - ``start``: where it starts; empty if it has no ``workload``, or that is unknown.
     - ``called``: the workloads that ``start`` calls, at any depth.
     - ``unknown``: why a configured name refers to no single workload, by that name.
+    - ``url``: where its requests go, unless an ``obstacle`` keeps this process from sending any.
     - ``gaps``: what could not be read. If there are gaps, it may cover more.
     - ``targets``: the covered workloads as they were listed, or one member of each.
     """
@@ -120,6 +123,8 @@ class JourneyReach(Value):
     optional: frozenset[str] = frozenset()
     called: frozenset[str] = frozenset()
     unknown: Mapping[str, str] = field(default_factory=dict)
+    url: str = ""
+    obstacle: Reason = NO_REASON
     gaps: tuple[str, ...] = ()
     targets: Mapping[str, Target] = field(default_factory=dict)
 
@@ -136,6 +141,15 @@ class JourneyReach(Value):
     def requires(self, workload: str) -> bool:
         """Return True if the journey cannot work without a workload, because it lists it as such, or starts there."""
         return workload in self.required or bool(workload and workload == self.start)
+
+
+def visited_callers(journeys: Iterable[JourneyReach], paths: CallPaths) -> set[str]:
+    """Return the callers of a fault's target through which these journeys' visits may reach it."""
+    visited = set[str]()
+    for reach in journeys:
+        if reach.url and (path := paths.path_from(reach.start)):
+            visited.update((reach.start, *path.via))
+    return visited
 
 
 def probe_name(journey: str) -> str:

@@ -7,6 +7,7 @@ from functools import partial
 
 from simian_army.core.model.call_paths import CallPaths
 from simian_army.core.model.entities import Decision, Fault, Fix, Target
+from simian_army.core.model.journeys import visited_callers
 from simian_army.core.model.reasons import Code
 from simian_army.core.plugins.protocols import ConfiguredMonkey, Scene
 from simian_army.core.util.printed_commands import kubectl
@@ -43,10 +44,13 @@ def opt_in_denial(
 def route_denials(
     context: CheckContext, monkey: ConfiguredMonkey, fault: Fault, paths: CallPaths
 ) -> Mapping[str, Decision]:
-    """Return a denial for each caller that neither its own routes nor its callers' would measure."""
+    """Return a denial for each caller that no route of its own or of its callers, and no journey, would measure."""
     gaps = context.find_unmeasured(paths, partial(allows_fault, context, monkey, fault))
     denied = dict[str, Decision]()
+    visited = visited_callers(context.find_journeys(), paths)
     for group, gap in gaps.items():
+        if group in visited:
+            continue
         namespace, kind, name = group.split("/", 2)
         command = ""
         if gap.code is Code.NO_ROUTE:

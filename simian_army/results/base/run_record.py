@@ -65,7 +65,7 @@ AS_PLANNED = (Code.TIME_OVER, Code.COMPLETED)
 HARM = (Code.STEADY_STATE_BROKEN, Code.POD_CRASHED)
 """The reason codes that indicate harm. If a fault is reverted for one of these reasons, its run fails."""
 
-MAY_NAME_BYSTANDERS = (*HARM, Code.PREEMPTED)
+MAY_NAME_BYSTANDERS = (*HARM, Code.PREEMPTED, Code.STEADY_STATE_UNKNOWN)
 """The reason codes whose text may name a workload that was not known to be involved, and may be another tenant's."""
 
 UNDONE = "another user or controller undid the fault"

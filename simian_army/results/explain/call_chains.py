@@ -38,7 +38,7 @@ def routes_for_owner(probes: Sequence[ProbeEvidence], owned: Collection[str]) ->
             visible.append(probe)
         elif probe.workload in owned:
             detail = f"{_OTHER_ROUTE} failed" if probe.detail else ""
-            visible.append(replace(probe, name=_OTHER_ROUTE, detail=detail, path=None))
+            visible.append(replace(probe, name=_OTHER_ROUTE, detail=detail, path=None, visits=None))
         elif probe.recipient in owned:
             visible.append(replace(probe, workload=probe.recipient))
     return tuple(visible)

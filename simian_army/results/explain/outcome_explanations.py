@@ -248,6 +248,8 @@ class _Outcome(Value):
 
         names = list(dict.fromkeys(filter(None, failing or stalled)))
         subject = f"Requests to {name_list(names)} are" if names else "A health check is"
+        if journey := next((each.visits for each in evidence.probes if each.visits and each.is_still_failing), None):
+            subject = f"The journey {journey.journey} is"
         outage = f"{subject} still failing" if failing else f"Work in {name_list(names)} has not resumed"
         is_repeated = kind == "failed" and next(iter(self._harmed())) in (_Harm.REQUESTS, _Harm.HEALTH_CHECK)
         return replace(
@@ -324,6 +326,9 @@ class _Outcome(Value):
         broken = [probe for probe in self.evidence.probes if probe.state == "broken" and probe.workload in self.results]
         if harm is _Harm.REQUESTS and broken and all(probe.recipient != probe.workload for probe in broken):
             start = f"Requests through {workloads} failed"
+        journeys = [probe.visits.journey for probe in self._broken(["", *self._with("failed")]) if probe.visits]
+        if journeys and harm in (_Harm.REQUESTS, _Harm.HEALTH_CHECK):
+            return f"The journey{'s' * (len(journeys) > 1)} {name_list(journeys)} failed after {fault}"
         if harm is _Harm.LATE and self.data.limit:
             start += f" within {duration_text(self.data.limit)}"
             if workloads == fault.subject and fault.kind in LOSSES:
@@ -339,7 +344,8 @@ class _Outcome(Value):
             pods = [str(pod) for each in evidence.workloads if each.name in names for pod in each.unschedulable]
             return join_first(pods, NAMED, "; ")
         if broken := self._broken(names if harm is _Harm.REQUESTS else [""] if harm is _Harm.HEALTH_CHECK else []):
-            return join_first([probe.detail for probe in broken], NAMED, "; ")
+            details = [probe.detail for probe in broken if not probe.visits]  # the `users` line has a journey's step
+            return join_first(details, NAMED, "; ")
         if harm in (_Harm.STALLED, _Harm.REQUESTS, _Harm.DEPENDENT):  # the cause or the `users` line has the counters
             return ""
         owns_blast_radius = all(each.name in self.results for each in evidence.workloads if each.role != "caller")

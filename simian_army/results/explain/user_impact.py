@@ -4,7 +4,7 @@ from __future__ import annotations
 
 from collections.abc import Collection, Iterable, Iterator, Sequence
 
-from simian_army.core.evidence.fault_evidence import FaultEvidence, ProbeEvidence
+from simian_army.core.evidence.fault_evidence import FaultEvidence, ProbeEvidence, VisitEvidence
 from simian_army.core.util.text import counted
 from simian_army.results.base.phrases import duration_text, name_list, short_names
 from simian_army.results.base.sent_requests import RequestTotals
@@ -113,7 +113,9 @@ def _describe_tests(
 ) -> list[str]:
     """Return how many test requests failed and for how long, and the worst slowdown."""
     ongoing = {probe.name for probe in probes if probe.is_still_failing and probe.state == "broken"}
-    sentences = list[str]()
+    journeys = {probe.name: probe.visits for probe in probes if probe.visits}
+    sentences = [_describe_visits(each, journeys[each.probe], probes) for each in totals if each.probe in journeys]
+    totals = [each for each in totals if each.probe not in journeys]
     for unit in ("requests", "connections"):
         sent = [each for each in totals if each.unit == unit and each.sent and not each.tolerated]
         failing = [each for each in sent if each.failed or each.first_failure]
@@ -130,30 +132,46 @@ def _describe_tests(
     return [*sentences, *_describe_slowdown(probes)]
 
 
+def _describe_visits(totals: RequestTotals, visits: VisitEvidence, probes: Sequence[ProbeEvidence]) -> str:
+    subject = f"{counted(totals.sent, 'visit')} of the journey {visits.journey}"
+    if not totals.failed:
+        return f"None of {subject} failed."
+    return f"{totals.failed:,} of {subject} failed{_describe_period([totals], probes)}: {visits.failed_step}."
+
+
 def _describe_failures(
     totals: Sequence[RequestTotals], probes: Sequence[ProbeEvidence], unit: str, callers: Collection[str]
 ) -> str:
     failed = sum(each.failed for each in totals)
     count = f"{failed:,}" if failed else "Some"  # earlier releases stored only the times in an outcome
+    sent = sum(each.sent for each in totals)
+    return f"{count} of {sent:,} {unit} to {_recipients(totals, callers)} failed{_describe_period(totals, probes)}."
+
+
+def _describe_period(totals: Sequence[RequestTotals], probes: Sequence[ProbeEvidence]) -> str:
     times = [at for each in totals for at in (each.first_failure, each.last_failure) if at is not None]
     names = {each.probe for each in totals}
     # An isolated error long after an outage would make the outage look longer than its tolerance.
     outage = max((probe.failing_seconds for probe in probes if probe.name in names), default=0)
     seconds = outage or max(times, default=0) - min(times, default=0)
-    period = f", over {duration_text(seconds)}" if seconds >= 1 else ", within a second" if failed > 1 and times else ""
-    sent = sum(each.sent for each in totals)
-    return f"{count} of {sent:,} {unit} to {_recipients(totals, callers)} failed{period}."
+    if seconds >= 1:
+        return f", over {duration_text(seconds)}"
+    return ", within a second" if times and sum(each.failed for each in totals) > 1 else ""
 
 
 def _describe_slowdown(probes: Sequence[ProbeEvidence]) -> Iterator[str]:
     rises = [
-        (probe.during_ms - probe.before_ms, probe.before_ms, probe.recipient or probe.name)
+        (probe.during_ms - probe.before_ms, probe.before_ms, _subject(probe))
         for probe in probes
         if probe.before_ms is not None and probe.during_ms is not None and slowed_or_failed(probe)
     ]
     rise, before, name = max(rises, default=(0.0, 0.0, ""))
     if rise >= SLOWER_BY_MS:
         yield f"The median response time of {short_names(name)} rose from {before:,.0f} ms to {before + rise:,.0f} ms."
+
+
+def _subject(probe: ProbeEvidence) -> str:
+    return f"the {probe.name}" if probe.visits else probe.recipient or probe.name
 
 
 def _recipient(totals: RequestTotals) -> str:

@@ -98,7 +98,7 @@ def outbound_notes(evidence: FaultEvidence) -> tuple[str, ...]:
 
 def _sibling_route(evidence: FaultEvidence) -> ProbeEvidence | None:
     routes = [probe for probe in evidence.probes if probe.workload == evidence.workloads[0].name]
-    return next((route for route in routes if not route.is_cut_off), None)
+    return next((route for route in routes if not (route.is_cut_off or route.visits)), None)
 
 
 def _lacks_control(evidence: FaultEvidence) -> bool:
