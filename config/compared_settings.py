@@ -14,8 +14,6 @@ from operator import itemgetter
 from typing import TYPE_CHECKING, Any
 
 from simian_army.agent.compared_settings import ComparedSettings
-from simian_army.core.model.resilience.settings import ResilienceSettings
-from simian_army.core.util.values import replace
 
 if TYPE_CHECKING:
     from simian_army.config.load import LoadedConfig
@@ -35,11 +33,8 @@ def compared_settings(loaded: LoadedConfig, *, dry_run: bool = False) -> Compare
     """
     settings = loaded.settings
     non_default = settings.given_values()
-    compared: dict[str, Any] = {key: non_default.get(key) for key in ("safety", "calendars", "timezone")}
+    compared: dict[str, Any] = {key: non_default.get(key) for key in ("safety", "resilience", "calendars", "timezone")}
     compared["monkeys"] = sorted(non_default.get("monkeys", ()), key=itemgetter("name"))
-    # Omit the defaults, even if the file repeats them, so that the digests still match those of older agents.
-    if replace(settings.resilience.as_settings(), burst_rate=None) != ResilienceSettings():
-        compared["resilience"] = non_default["resilience"]
     if settings.journeys:  # a laptop may reach a journey at another `url`
         compared["journeys"] = {name: {**journey, "url": ""} for name, journey in non_default["journeys"].items()}
     for name, platform in settings.platforms.given.items():

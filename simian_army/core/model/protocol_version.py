@@ -7,7 +7,7 @@ reverts never depend on the number.
 
 from __future__ import annotations
 
-PROTOCOL = 1
+PROTOCOL = 2
 """Increase this when a request gains a field that its recipient must not ignore. A peer that sends no number has 0."""
 
 COMMAND = "the simian command"
