@@ -111,6 +111,10 @@ test-lowest: .venv/.ready ## run the demo with the lowest allowed version of eac
 	@$(UV) pip install --quiet --python build/lowest --resolution lowest-direct -r pyproject.toml .
 	@build/lowest/bin/simian demo
 
+test-newest: .venv/.ready ## run the demo on Python 3.15
+	@UV_PROJECT_ENVIRONMENT=build/newest $(UV) sync --quiet --locked --no-dev --python python3.15 --no-python-downloads
+	@build/newest/bin/simian demo
+
 ##@ Test with real components
 
 NODE_SLICE := tests/real/e2e/test_weaknesses_slice.py

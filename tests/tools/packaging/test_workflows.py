@@ -22,7 +22,7 @@ ACTION = HOME / "action.yml"
 PAGES = sorted([*(HOME / "docs").rglob("*.md"), *(HOME / "examples").rglob("*.yaml")])
 PYTHON_TARGETS = ["lint", "site", "test", "test-slow", "test-crash"]
 REAL_TARGETS = ["test-real", "test-install"]
-CI_TARGETS = [*PYTHON_TARGETS, *REAL_TARGETS, "programs", "test-lowest"]
+CI_TARGETS = [*PYTHON_TARGETS, *REAL_TARGETS, "programs", "test-lowest", "test-newest"]
 OURS = ("uses: ./", "uses: OWNER/simian-army@")
 
 
