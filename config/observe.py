@@ -8,8 +8,9 @@ from enum import StrEnum
 from ipaddress import ip_address
 from typing import Annotated, Any, ClassVar
 
-from simian_army.config.key_types import Duration, Patterns, Some
+from simian_army.config.key_types import Duration, Names, Patterns, Some
 from simian_army.config.model import (
+    AfterValidator,
     Field,
     SecretStr,
     Section,
@@ -27,6 +28,16 @@ SHORTEST_TOKEN = 16
 _NOTIFIED_PHASES = [str(phase) for phase in Phase if phase is not Phase.NOTIFIED]  # each would cause another
 NoticeEvent = StrEnum("NoticeEvent", [*_NOTIFIED_PHASES, FIXED])  # type: ignore[misc]  # mypy needs literal members
 """The events that ``on`` accepts."""
+
+
+def _check_owner_labels(keys: Names) -> Names:
+    for key in keys:  # an AWS tag's key may have almost any other character
+        if "=" in key or "," in key:
+            raise ValueError(f"{quoted(key)} is not a label's key: list only keys, as in [team, example.com/squad]")
+    return keys
+
+
+OwnerLabels = Annotated[Names, AfterValidator(_check_owner_labels)]
 
 
 class Listener(Section):
@@ -105,7 +116,7 @@ class NoticeSection(Section):
     )
     owners: Annotated[Patterns, Some] = Field(
         default=(),
-        description="Send only events about targets whose `simian-army/owner` label matches one of these owners.",
+        description="Send only events about targets whose owner matches one of these.",
     )
     timeout: Duration = Field(
         default=timedelta(seconds=10),

@@ -24,7 +24,7 @@ from simian_army.config.model import (
     model_validator,
 )
 from simian_army.config.monkey_section import MonkeySection
-from simian_army.config.observe import NoticeSection, Observe
+from simian_army.config.observe import NoticeSection, Observe, OwnerLabels
 from simian_army.config.operators import OperatorsSection
 from simian_army.config.platforms import Platforms
 from simian_army.config.probes import ProbeSection, keyed, misplaced
@@ -91,6 +91,11 @@ class Settings(Section):
     leader: LeaderSection = optional_section("Leader election.")
     observe: Observe = optional_section("Observability settings, such as the agent's metrics and health endpoints.")
     notices: tuple[NoticeSection, ...] = Field(default=(), description="Notifications.")
+    owner_labels: OwnerLabels = Field(
+        default=(),
+        description="Other labels or AWS tags that name a workload's owner, such as `[team]`. On one object, "
+        "`simian-army/owner` wins, and then the first of these.",
+    )
     watchdog: WatchdogSection = optional_section("Where the watchdog stores its data for reverting faults.")
     monkeys: tuple[MonkeySection, ...] = Field(
         default=(), description="Monkeys to run, each with its faults, targets and schedule."

@@ -140,16 +140,17 @@ def read_config_for_revert(path: Path) -> tuple[LoadedConfig, tuple[Mistake, ...
 
 
 def _destination(loaded: LoadedConfig) -> Destination:
-    """Return the configuration file, cluster and time zone for the commands and messages that this process prints."""
+    """Return the configuration file, cluster, time zone and owner labels for this process's commands and messages."""
     platforms = loaded.settings.platforms
     zone = ZoneInfo(loaded.settings.timezone)
+    owner_labels = loaded.settings.owner_labels
     if platforms.embedded:
-        return Destination(loaded.file, EMBEDDED, EMBEDDED, zone=zone)
+        return Destination(loaded.file, EMBEDDED, EMBEDDED, zone=zone, owner_labels=owner_labels)
     kube_context = platforms.kubernetes.context if platforms.kubernetes else ""
     is_personal = loaded.settings.personal is not None
     profile = platforms.aws.profile if platforms.aws else ""
     context = CONTEXT if kube_context == IN_CLUSTER else kube_context
-    return Destination(loaded.file, context, profile, is_personal, zone)
+    return Destination(loaded.file, context, profile, is_personal, zone, owner_labels=owner_labels)
 
 
 @contextmanager

@@ -89,7 +89,7 @@ def _expect_name(namespace: str | None) -> str | None:
 
 Owner = Annotated[
     str | None,
-    typer.Option("--owner", metavar="NAME", help="Show only workloads whose simian-army/owner label has this value."),
+    typer.Option("--owner", metavar="NAME", help="Show only the workloads whose owner label has this value."),
 ]
 Namespace = Annotated[
     str | None,

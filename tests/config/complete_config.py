@@ -74,6 +74,7 @@ journeys:
 halt: {file: simian.halt, namespace: simian, configmap: halted}
 leader: {namespace: simian, duration: 30s, renew: 2s}
 observe: {token: 0123456789abcdef, listen: "127.0.0.1:9105"}
+owner_labels: [team]
 notices:
   - {use: apprise, on: [stuck], timeout: 10s, with: {urls: ["json://localhost"]}}
   - {use: apprise, on: [announced], with: {urls: ["json://localhost"]}}

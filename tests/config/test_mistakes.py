@@ -179,6 +179,7 @@ MISTAKES = {
         ('{listen: "0.0.0.0:9105"}', ".listen: so a token is required: set `observe.token`"),
         ('{listen: "0.0.0.0:9105", token: hunter2}', ".token: the token is shorter than 16"),
     ],
+    "owner_labels": [("[team=shop]", ": 'team=shop' is not a label's key")],
     "notices": [
         ("[{use: apprise}]", "[0].with.urls: apprise requires the parameter urls"),
         ("[{use: apprise, with: {urls: {a: hunter2}}}]", "[0]: urls: expected a list, such as"),

@@ -166,7 +166,7 @@ def _about_owners(loaded: LoadedConfig, found: Sequence[Target]) -> Iterator[Odd
         for pattern in section.owners:
             if not pattern.startswith("!") and not is_any_of(owners, (pattern,)):
                 message = f"none of the selected targets is owned by {pattern}"
-                suggestion = f"check the name, or add the label {OWNER}={pattern} to a workload or namespace"
+                suggestion = f"check the name and `owner_labels`, or label a workload or namespace {OWNER}={pattern}"
                 yield f"notices[{number}].owners", message, suggestion
 
 

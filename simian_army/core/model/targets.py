@@ -10,7 +10,7 @@ from typing import Any, NamedTuple
 from simian_army.core.model.entities import Json, Selector, Target
 from simian_army.core.model.namespaced_names import confining_namespace
 from simian_army.core.util.errors import UsageError
-from simian_army.core.util.printed_commands import simian
+from simian_army.core.util.printed_commands import current_destination, simian
 from simian_army.core.util.text import counted, join_first, plural, quoted
 from simian_army.core.util.values import Value, replace
 
@@ -428,7 +428,7 @@ OWNER = "simian-army/owner"
 """The label (on AWS, the tag) that names a target's owner.
 
 The label can be set on the target, its pod template, its workload or its namespace. If several of them have it, the
-most specific one takes precedence.
+most specific one takes precedence. On one object, it takes precedence over the setting ``owner_labels``.
 """
 
 OWNERS = "owners"
@@ -442,8 +442,11 @@ def owners_of(target: Target) -> tuple[str, ...]:
     """Return the names of the owners to notify about this target."""
     if OWNERS in target.facts:
         return tuple(map(str, target.facts[OWNERS]))
-    places = (target.labels, *(level.labels for level in target.levels))
-    return next(((labels[OWNER],) for labels in places if labels and labels.get(OWNER)), ())
+    keys = (OWNER, *current_destination().owner_labels)
+    for labels in filter(None, (target.labels, *(level.labels for level in target.levels))):
+        if owner := next(filter(None, map(labels.get, keys)), ""):
+            return (owner,)
+    return ()
 
 
 def with_owners(target: Target, others: Iterable[Target]) -> Target:

@@ -80,6 +80,7 @@ class Destination(NamedTuple):
 
     ``is_personal`` is True if the configuration was generated for the context, which is then printed where possible.
     ``zone`` is the fleet's time zone, in which messages show their times. ``kubectl_flags`` are quoted for a shell.
+    ``owner_labels`` are the fleet's other labels for the owners that its messages name.
     """
 
     config: Path | None = None
@@ -88,6 +89,7 @@ class Destination(NamedTuple):
     is_personal: bool = False
     zone: tzinfo = UTC
     kubectl_flags: str = ""
+    owner_labels: tuple[str, ...] = ()
 
 
 UNKNOWN = Destination(Path(CONFIG), CONTEXT, "PROFILE")

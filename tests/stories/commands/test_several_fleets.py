@@ -311,3 +311,15 @@ def test_revert_needs_the_key_and_records_of_that_agent(shop, laptop):
         assert laptop("revert --all").returncode == 0
         assert shop.cordoned() == []
         assert laptop("revert --all", "watchdog: {namespace: shop}", "").returncode == 1
+
+
+@pytest.mark.slow
+def test_each_fleet_has_its_own_owner_labels(shop, simian):
+    shop.change("Deployment", "web", {"metadata": {"labels": {"team": "by-team", "squad": "by-squad"}}})
+    for file, label in (("simian.yaml", "team"), ("us.yaml", "squad")):
+        with (shop.folder / file).open("a") as config:
+            config.write(f"\nowner_labels: [{label}]\n")
+
+    shown = simian("coverage -c simian.yaml -c us.yaml --json").stdout
+    assert "by-team" in shown
+    assert "by-squad" in shown

@@ -6,12 +6,15 @@ from collections.abc import Iterator
 
 import pytest
 
+from simian_army.app.coverage import read_coverage
 from simian_army.cli.check import check
 from simian_army.cli.once import once
 from simian_army.cli.why import why
+from simian_army.core.events.event import Phase
+from simian_army.core.events.payloads.base import EventData
 from simian_army.core.model.targets import OWNER
 from tests.monitoring.notifications.receiver import Receiver, receiver
-from tests.stories.shop import CORDON_NODES, EVICT_PODS, FAILED, Shop, disruption_budget, run_monkey
+from tests.stories.shop import CORDON_NODES, EVICT_PODS, FAILED, Shop, disruption_budget, events, run_monkey
 
 pytestmark = pytest.mark.filterwarnings("ignore:'imghdr' is deprecated:DeprecationWarning")
 
@@ -45,6 +48,29 @@ def test_the_nearest_label_says_who_is_told_that_a_group_did_not_recover(shop: S
     assert once("pods", config=shop.config, target="shop/web") == FAILED
     assert told(web_hook) == ["all", "shop"]
     assert "Owner: team-web" in web_hook.got[0]["message"]
+
+
+@pytest.mark.parametrize(
+    ("namespace", "deployment", "owner"),
+    [
+        ({}, {"team": "web"}, "web"),
+        ({}, {"squad": "second", "team": "first"}, "first"),
+        ({}, {"team": "theirs", OWNER: "ours"}, "ours"),
+        ({OWNER: "far"}, {"team": "near"}, "near"),
+        ({"team": "far"}, {"team": ""}, "far"),
+    ],
+)
+def test_other_labels_can_name_the_owner(shop: Shop, namespace, deployment, owner) -> None:
+    shop.configure(EVICT_PODS, more="owner_labels: [team, squad]")
+    shop.change("Namespace", "shop", {"metadata": {"labels": namespace}})
+    shop.change("Deployment", "web", {"metadata": {"labels": deployment}})
+    with shop.app() as app:
+        (web,) = (row for row in read_coverage(app).workloads if row.id == "shop/Deployment/web")
+        run_monkey(app, "pods", only="shop/Deployment/web")
+        (intent,) = events(app, Phase.INTENDED)
+
+    assert web.owners == (owner,)
+    assert list(EventData.of(intent).notified_owners) == [owner]
 
 
 def test_after_a_crash_the_owners_of_all_affected_pods_are_told_of_the_revert(shop: Shop, web_hook: Receiver) -> None:
