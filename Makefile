@@ -158,7 +158,7 @@ soak: .venv/.ready ## fuzz the guards with a million random scenarios, the parse
 	--hypothesis-profile=soak --hypothesis-seed="$$SIMIAN_SEED" \
 	tests/safety/oracle/test_oracle.py::test_the_guards_and_the_oracle_agree tests/config/parsers \
 	tests/histories/test_histories.py tests/histories/pods/test_pod_histories.py::test_verdicts_meet_the_criteria \
-	tests/histories/holder
+	tests/histories/holder tests/histories/calls
 	@SIMIAN_ENTRY_POINTS=all $(PYTEST) -n $(WORKERS) -q tests/stories/gameday/test_same_probe.py
 
 freezes: .venv/.ready ## run the measuring stories 20 times, or ROUNDS, with random three-second freezes; ONLY selects other tests

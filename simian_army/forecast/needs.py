@@ -246,7 +246,7 @@ def _measuring_needs(
         kind: NeedKind = "annotation" if monkey.measures.restart_callers else "note"  # restarts need a caller
         return [_with_change(kind, f"to measure a caller: {denial.reason}", fault.target, denial)]
 
-    gaps = route_denials(labelled, monkey, fault, [caller.group for caller in callers])
+    gaps = route_denials(labelled, monkey, fault, scene.callers.paths)
     choices = list[list[Need]]()
     for caller, pods in list(callers.items())[:MOST_LABELS]:
         purpose = f"to measure the caller {caller.group}"
