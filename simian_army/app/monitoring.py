@@ -30,8 +30,8 @@ from simian_army.monitoring.event_listeners import OncePerEvent
 from simian_army.monitoring.health import HEALTH_FILE_INTERVAL, AgentStatus, HealthFiles, alive, ready
 from simian_army.monitoring.ledger_reader import HeadLog, LedgerReader
 from simian_army.monitoring.metrics import Metrics
-from simian_army.monitoring.notifications import dispatcher
 from simian_army.monitoring.notifications.channel import Notifications
+from simian_army.monitoring.notifications.dispatcher import Dispatcher
 from simian_army.monitoring.notifications.positions import Positions
 from simian_army.monitoring.open_faults import OpenFaultCounts
 from simian_army.results.fleet.failure_updates import may_close_failures
@@ -92,7 +92,7 @@ class Monitoring:
     url: str = ""
     logs_hash: bool = True
     _once: OncePerEvent = field(init=False)
-    _dispatcher: dispatcher.Dispatcher | None = None
+    _dispatcher: Dispatcher | None = None
 
     def __post_init__(self) -> None:
         self._once = OncePerEvent((self._log_halt, self.metrics.handle, self._notify))
@@ -200,15 +200,12 @@ class Monitoring:
             return context.lease.seconds_left() > 0 or bool(context.lease.error)
 
         positions = Positions(context.ledger, context.event_factory)
-        self._dispatcher = dispatcher.Dispatcher(self.notifications, positions, is_responsible, context.clock.now())
+        self._dispatcher = Dispatcher(self.notifications, positions, is_responsible, context.clock.now())
         self.metrics.notice_delay = self._dispatcher.delay
-        task = PeriodicTask(self._dispatcher, self.clock, dispatcher.INTERVAL)
-        task.start()
         try:
-            yield
+            with self._dispatcher.running(self.clock):
+                yield
         finally:
-            task.stop()
-            self._dispatcher.close()
             self._dispatcher = None
 
     def _serving(self, listening: socket.socket, status: AgentStatus) -> AbstractContextManager[str]:

@@ -4,7 +4,7 @@ from __future__ import annotations
 
 from collections import Counter
 from collections.abc import Callable, Iterator, Mapping, Sequence
-from contextlib import contextmanager
+from contextlib import AbstractContextManager, contextmanager, suppress
 from functools import partial
 from typing import TYPE_CHECKING, Any
 
@@ -12,12 +12,14 @@ from simian_army.core.events.event import Listener, notify_all
 from simian_army.core.plugins.discovery import describe_error, installed
 from simian_army.core.plugins.protocols import Checked, Notice, Notifier
 from simian_army.core.util.clock import Clock
-from simian_army.core.util.errors import ConfigError, Mistake, PluginError
+from simian_army.core.util.errors import ConfigError, LedgerError, Mistake, PluginError
 from simian_army.core.util.log import secret_masker, warn
 from simian_army.core.util.values import Value, replace
 from simian_army.monitoring.ledger_reader import LedgerReader
 from simian_army.monitoring.notifications.channel import Channel, Notifications, Subscription
 from simian_army.monitoring.notifications.delivery import Divisible
+from simian_army.monitoring.notifications.dispatcher import Dispatcher
+from simian_army.monitoring.notifications.positions import Positions
 
 if TYPE_CHECKING:
     from simian_army.app.context import Context
@@ -77,14 +79,26 @@ def check_notifiers(loaded: LoadedConfig, subscriptions: Sequence[Subscription])
         raise ConfigError(mistakes)
 
 
-@contextmanager
-def sending_notices(context: Context) -> Iterator[None]:
-    """Send notifications for new ledger events while a command injects faults without an agent."""
+def sending_notices(context: Context) -> AbstractContextManager[None]:
+    """Send notifications for new ledger events while a command injects faults without an agent.
+
+    A command that has the last agent's configuration continues its backlogs, so that the next agent repeats nothing.
+    Another configuration may have other recipients under the same names, so it must not move their positions.
+    """
     loaded = context.loaded
-    clock = context.clock
     # the notifiers' own validation takes a second, so leave it to the agent and to failed notifications
-    subscriptions = subscriptions_of(loaded, lambda _result: None, clock)
-    notifications = notifications_of(loaded, subscriptions)
+    notifications = notifications_of(loaded, subscriptions_of(loaded, lambda _result: None, context.clock))
+    positions = Positions(context.ledger, context.event_factory)
+    with suppress(LedgerError):
+        if positions.are_for_this_config():
+            dispatcher = Dispatcher(notifications, positions, lambda: True, context.clock.now())
+            return dispatcher.running(context.clock, COMMAND_GRACE)
+    return _sending_directly(context, notifications)
+
+
+@contextmanager
+def _sending_directly(context: Context, notifications: Notifications) -> Iterator[None]:
+    clock = context.clock
     listeners: list[Listener] = [notifications.handle, partial(notifications.handle_updates, context.ledger)]
     handle = partial(notify_all, listeners=listeners)
     reader = LedgerReader(context.ledger, clock, on_attempts=lambda _: None, on_event=handle, is_leader=lambda: True)

@@ -2,17 +2,18 @@
 
 import threading
 from collections import defaultdict
-from collections.abc import Callable
+from collections.abc import Callable, Iterator
 from concurrent.futures import Future, wait
-from contextlib import suppress
+from contextlib import contextmanager, suppress
 from datetime import datetime
 from functools import partial
 
 from msgspec import Struct, field
 
 from simian_army.core.events.event import AuditEvent
+from simian_army.core.util.clock import Clock
 from simian_army.core.util.errors import LedgerError
-from simian_army.core.util.threads import in_background, run_logged
+from simian_army.core.util.threads import PeriodicTask, in_background, run_logged
 from simian_army.ledger.head import Head
 from simian_army.monitoring.notifications.backlog import Backlog
 from simian_army.monitoring.notifications.channel import GRACE, Notifications
@@ -43,6 +44,17 @@ class Dispatcher(Struct):
     _lock: threading.Lock = field(default_factory=threading.Lock)
     _is_closing: bool = False
     _is_closed: bool = False
+
+    @contextmanager
+    def running(self, clock: Clock, grace: float = GRACE) -> Iterator[None]:
+        """Deliver in the background while the ``with`` block runs, and then ``close``."""
+        task = PeriodicTask(self, clock, INTERVAL)
+        task.start()
+        try:
+            yield
+        finally:
+            task.stop()
+            self.close(grace)
 
     def handle(self, event: AuditEvent) -> None:
         """Send an event directly if it is from a dry run, or if the ledger could not store it."""

@@ -5,7 +5,7 @@ from collections.abc import Iterable, Mapping
 
 from msgspec import Struct, field
 
-from simian_army.core.events.event import EventFactory, Phase
+from simian_army.core.events.event import AuditEvent, EventFactory, Phase
 from simian_army.core.events.payloads.fleet import DeliveryData
 from simian_army.ledger.ledger import SqlLedger
 
@@ -23,10 +23,13 @@ class Positions(Struct):
 
     def read(self) -> Mapping[str, int]:
         """Return the positions by recipient."""
-        row = self.ledger.last_seq(Phase.NOTIFIED)
-        if not row:
-            return {}
-        return DeliveryData.of(next(self.ledger.read({"phase": Phase.NOTIFIED}, after=row - 1))).positions
+        newest = self._newest()
+        return DeliveryData.of(newest).positions if newest else {}
+
+    def are_for_this_config(self) -> bool:
+        """Return True if the positions were last stored with this process's configuration."""
+        newest = self._newest()
+        return newest is not None and newest.config == self.event_factory.config
 
     def advance(self, positions: Mapping[str, int]) -> None:
         """Move these recipients forward, and add those that are new. No position ever moves back."""
@@ -43,6 +46,10 @@ class Positions(Struct):
             kept = {recipient: stored[recipient] for recipient in recipients if recipient in stored}
             if kept != stored:
                 self._write(kept)
+
+    def _newest(self) -> AuditEvent | None:
+        row = self.ledger.last_seq(Phase.NOTIFIED)
+        return next(self.ledger.read({"phase": Phase.NOTIFIED}, after=row - 1)) if row else None
 
     def _write(self, positions: Mapping[str, int]) -> None:
         self.ledger.append(self.event_factory.create(Phase.NOTIFIED, payload=DeliveryData(positions=positions)))

@@ -138,6 +138,50 @@ def test_leader_reports_a_write_off_by_another_process(shop: Shop, to: Recipient
     assert [(each["event"], each["result"]) for each in to.tickets.got] == [("fixed", "written off")]
 
 
+@contextmanager
+def agent_notifying(shop: Shop) -> Iterator[Leader]:
+    """Like an agent, try each waiting notification at least once before the block ends."""
+    with start_monitoring(read_config(shop.config), lambda _: None) as monitoring, leading(shop) as leader:
+        with monitoring.watching(leader.agent, leader.app):
+            yield leader
+
+
+def test_repaired_token_keeps_the_backlog(shop: Shop, to: Recipients) -> None:
+    to.tickets.answers = [401] * 100
+    with agent_notifying(shop) as leader:
+        leader.record_failure("failed")
+    to.tickets.answers = []
+    to.tickets.got.clear()
+    shop.config.write_text(shop.config.read_text().replace("/tickets'", "/tickets', bearer: repaired"))
+    with agent_notifying(shop):
+        pass
+
+    assert [each["run"] for each in to.tickets.got] == ["failed"]
+    assert len(to.operators.got) == 1
+
+
+def test_each_url_has_its_own_backlog(shop: Shop, to: Recipients) -> None:
+    urls = f"['{to.owner.url()}', '{to.operators.url()}']"
+    shop.configure(DELETE_WEB, more=f"notices: [{{use: apprise, with: {{urls: {urls}}}}}]\nobserve: {{listen: ''}}")
+    to.owner.answers = [503] * 100
+    with agent_notifying(shop) as leader:
+        leader.record_failure("first")
+        leader.record_failure("second")
+
+    assert len(to.operators.got) == 2
+
+
+def test_agent_does_not_repeat_what_a_command_has_sent(shop: Shop, to: Recipients) -> None:
+    with agent_notifying(shop) as leader:
+        leader.record_failure("failed", route="GET /gone")
+    simian(shop, "analyse", "failed", "--write-off", "GET /gone")
+    assert [each["event"] for each in to.tickets.got] == ["judged", "fixed"]
+
+    with agent_notifying(shop):
+        pass
+    assert len(to.tickets.got) == 2
+
+
 @pytest.mark.parametrize("fail_two", [run_that_fails_two, drain_that_fails_two])
 def test_each_failed_workload_gets_its_own_ticket(shop: Shop, to: Recipients, fail_two) -> None:
     run = fail_two(shop)
