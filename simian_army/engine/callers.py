@@ -38,7 +38,7 @@ def read_callers(
     is_external = context.kinds.criteria(fault).is_external
     providers = () if is_external else [target.group, *(pod.group for pod in reach)]
     deadline = context.clock.now() + fault.hold
-    members_by_group = _read_members(monkey.platform, search.groups.difference(providers))
+    members_by_group = read_members(monkey.platform, search.groups.difference(providers))
 
     callers = dict[Caller, Sequence[Target]]()
     for group, members in sorted(members_by_group.items()):
@@ -65,7 +65,7 @@ def reread_callers(monkey: ConfiguredMonkey, fault: Fault) -> KnownCallers:
         PlatformError: the callers' labels could not be read.
     """
     callers = callers_of(fault.target)
-    members = _read_members(monkey.platform, {caller.group for caller in callers})
+    members = read_members(monkey.platform, {caller.group for caller in callers})
     remaining = {caller: members[caller.group] for caller in callers if caller.group in members}
     return KnownCallers(remaining, have_veto=bool(callers))
 
@@ -103,10 +103,10 @@ def read_references(platform: Platform, groups: Collection[str]) -> dict[str, Ob
     Raises:
         PlatformError: the workloads could not be read.
     """
-    return {group: _reference(members[0]) for group, members in _read_members(platform, groups).items()}
+    return {group: _reference(members[0]) for group, members in read_members(platform, groups).items()}
 
 
-def _read_members(platform: Platform, groups: Collection[str]) -> Mapping[str, Sequence[Target]]:
+def read_members(platform: Platform, groups: Collection[str]) -> Mapping[str, Sequence[Target]]:
     """Return each workload's running pods, or the workload itself if it has none. Deleted workloads are left out."""
     kinds = ["pod", *WORKLOAD_KINDS]
     if any(group_as_target(group).kind == "rollout" for group in groups):

@@ -8,19 +8,23 @@ from __future__ import annotations
 import dataclasses
 from collections.abc import Iterator, Sequence
 from contextlib import suppress
+from functools import partial
 from typing import TYPE_CHECKING, cast
 
+from simian_army.core.model.call_paths import CallPaths
 from simian_army.core.model.denial_keys import explain
 from simian_army.core.model.entities import Decision, Fault, Json, Target
 from simian_army.core.model.params import declared_params, show
 from simian_army.core.model.proxy_faults import RESTART_FAULT, RESTART_USE
+from simian_army.core.model.reasons import Reason
 from simian_army.core.model.unmet_needs import ORDER, Need, NeedKind
 from simian_army.core.plugins.protocols import ConfiguredMonkey, Guard, Scene
 from simian_army.core.util.errors import Forbidden, Lacking, NotYet, PlatformError, Refused, Throttled
 from simian_army.core.util.printed_commands import how_to_grant
 from simian_army.core.util.text import counted
 from simian_army.core.util.values import Value, replace
-from simian_army.engine.check import check_scene, guards_for, scene_of
+from simian_army.engine.callers import read_members
+from simian_army.engine.check import allows_fault, check_scene, guards_for, scene_of
 from simian_army.engine.context import CheckContext
 from simian_army.engine.decisions.advice import CommandBuilder, changes
 from simian_army.engine.decisions.guards import Guards, ask_guards, denials
@@ -31,6 +35,7 @@ from simian_army.extensions.restarts.measurable import no_callers_denial, route_
 from simian_army.extensions.restarts.plan import eviction_denials, running_callers
 from simian_army.platforms.kubernetes.settings import SANDBOX
 from simian_army.safety.blast_radius import BlastRadiusGuard, harmed_targets
+from simian_army.safety.probes.nearest_routes import find_nearest_routes
 
 if TYPE_CHECKING:
     from simian_army.platforms.kubernetes.platform import Kubernetes
@@ -255,10 +260,30 @@ def _measuring_needs(
         if gap := gaps.get(caller.group):
             text = f"{purpose}, name one of its routes that calls {fault.target}"
             needs.append(_with_change("annotation", text, pods[0], gap) if gap.fix else Need("note", gap.reason))
+        else:
+            needs += _indirect_needs(context, labelled, monkey, scene, caller.group)
         if context.kinds.options[fault.kind].uses_proxy_pods and not caller.evidence.restart_objection:
             needs += _restart_needs(context, labelled, monkey, pods)
         choices.append(needs)
     return min(choices, key=lambda needs: (any(need.kind == "note" for need in needs), len(needs)))
+
+
+def _indirect_needs(
+    context: CheckContext, labelled: CheckContext, monkey: ConfiguredMonkey, scene: Scene, caller: str
+) -> list[Need]:
+    """Return the labels that it takes to measure a caller without a route through one of its own callers."""
+    has_opted_in = partial(allows_fault, labelled, monkey, scene.fault)
+
+    def find_gap(group: str) -> Reason | None:
+        return labelled.find_unmeasured(CallPaths(frozenset({group})), has_opted_in).get(group)
+
+    paths = replace(scene.callers.paths, direct=frozenset({caller}))
+    indirect = find_nearest_routes(paths, find_gap).routes.keys() - {caller}
+    choices = list[list[Need]]()
+    for group, pods in sorted(read_members(monkey.platform, indirect).items()):
+        text = f"to measure {caller} through its caller {group}, that one's owner must opt in"
+        choices.append([replace(need, text=text) for need in _label_needs(context, monkey, scene.fault, pods)])
+    return min(choices, key=len, default=[])
 
 
 def _restart_needs(

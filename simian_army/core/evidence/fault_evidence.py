@@ -292,6 +292,7 @@ class FaultEvidence(Value, omit_defaults=True):
     - ``has_hidden_callers``: a ``GameDay`` object's fault has callers in other namespaces, which are never measured.
     - ``has_unread_counters``: counters are configured, but the run ended before it had found this fault's.
     - ``nearby_releases``: the releases in the fault's namespaces, which are sought only if a configured probe failed.
+    - ``baseline_at``: the first whole second of the baseline, as a Unix time, if the run measured one.
     """
 
     workloads: tuple[WorkloadEvidence, ...]
@@ -321,6 +322,7 @@ class FaultEvidence(Value, omit_defaults=True):
     has_unread_counters: bool = False
     later_harm_began: float | None = None
     nearby_releases: tuple[DependencyRelease, ...] = ()
+    baseline_at: float | None = None
 
     @property
     def still_failing(self) -> list[str]:

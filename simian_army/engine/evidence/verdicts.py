@@ -95,6 +95,7 @@ class Verdicts(Value):
             ended.evidence,
             probes=measured.probes,
             measurement_gap=measured.gap,
+            baseline_at=measured.since.timestamp() if measured.since else None,
             criteria=self.context.kinds.criteria(ended.fault),
             recovery_limit=ended.limit,
             hold=ended.fault.hold.total_seconds(),

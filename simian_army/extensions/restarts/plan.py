@@ -103,7 +103,9 @@ def plan_restarts(
 
     measured = frozenset(groups).difference(unmeasured)
     # Every restarted caller is measured or watched by a probe, so a run that measures nothing also restarts nothing.
-    denied = () if measured or monkey.measures.has_http_probe else _nothing_to_measure(fault.target, unmeasured)
+    indirect = {group: each for group, each in denials_by_caller.items() if group not in scene.callers.paths.direct}
+    is_watched = measured or monkey.measures.has_http_probe
+    denied = () if is_watched else _nothing_to_measure(fault.target, unmeasured | indirect)
     limit = min(BASE_LIMIT + LIMIT_PER_POD * sum(pod_counts.values()), LONGEST_LIMIT)
     return RestartPlan(monkey, pod_counts, left_alone, limit, measured, denied)
 

@@ -4,7 +4,7 @@ from __future__ import annotations
 
 from collections.abc import Callable, Iterator, Mapping, Sequence
 from contextlib import ExitStack, closing, contextmanager, suppress
-from datetime import timedelta
+from datetime import UTC, datetime, timedelta
 from functools import partial
 from typing import TYPE_CHECKING
 
@@ -26,7 +26,7 @@ from simian_army.engine.outbox import Outbox
 from simian_army.features.gameday.alert_watch import AlertWatch
 from simian_army.features.gameday.monitor import SteadyStateMonitor
 from simian_army.features.gameday.running_steps import AlertWatches, SteadyStates
-from simian_army.measuring.sampling import EVERY, SteadyStateRecord
+from simian_army.measuring.sampling import SteadyStateRecord
 from simian_army.platforms.kubernetes.callers import CallerSearch
 from simian_army.platforms.kubernetes.pod_feeds import PodFeeds
 from simian_army.results.base.measurements import Measure
@@ -147,6 +147,10 @@ def find_later_releases(
     ours = {name for other in suspects for name, each in other.judgement.results.items() if each.role != "caller"}
     own_workloads = [workload.name for workload in evidence.workloads if workload.name.count("/") == 2]
 
+    baseline = fault.injected.replace(microsecond=0)
+    if evidence.baseline_at:
+        baseline = min(baseline, datetime.fromtimestamp(evidence.baseline_at, UTC))
+
     starts = dict[str, float | None]()
     deadline = context.clock.monotonic() + SEARCH_SECONDS
     with ExitStack() as connections, suppress(SimianError):
@@ -157,7 +161,7 @@ def find_later_releases(
         pods = PodFeeds(cluster.finder, CallerSearch(cluster.finder, cluster.settings), cluster.checked_pods)
         for namespace in namespaces_of(evidence):
             if context.clock.monotonic() < deadline:
-                nearby = pods.releases_in(namespace, fault.injected - timedelta(seconds=EVERY))
+                nearby = pods.releases_in(namespace, baseline)
                 starts |= {name: at for name, at in nearby.items() if name not in ours}
         for name in own_workloads:
             if name not in starts and context.clock.monotonic() < deadline:

@@ -119,7 +119,8 @@ def later_harm_event(  # noqa: PLR0913 - the fault, and the harm
     def add_harm(evidence: FaultEvidence) -> FaultEvidence:
         later = releases or {}
         workloads = tuple(replace(each, release=each.release or later.get(each.name)) for each in evidence.workloads)
-        nearby = tuple(DependencyRelease(name, each.started_at) for name, each in later.items() if each.started_at)
+        unseen = [DependencyRelease(name, each.started_at) for name, each in later.items() if each.started_at]
+        nearby = (*evidence.nearby_releases, *unseen)
         return replace(evidence, workloads=workloads, nearby_releases=nearby, later_harm=harm, later_harm_began=began)
 
     if judged := read_outcome(ledger, run, target):

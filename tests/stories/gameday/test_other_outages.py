@@ -65,23 +65,23 @@ def test_release_that_outlasts_the_probes_is_inconclusive(shop, monkeypatch):
     assert "<failure" not in (shop.folder / "day.xml").read_text()
 
 
-def release_api(shop):
-    """Roll out a new revision of ``api``, and wait until it has replaced all pods."""
+def roll_out(shop, name):
+    """Roll out a new revision of a Deployment, and wait until it has replaced all pods."""
     second = shop.clock.now().replace(microsecond=0)
     until("a later timestamp", lambda: shop.clock.now() >= second + timedelta(seconds=1), BUSY)
-    old_pods = set(shop.pods("api"))
-    shop.change("Deployment", "api", {"spec": {"template": {"metadata": {"annotations": {"checksum": "2"}}}}})
-    until("the rollout", lambda: old_pods.isdisjoint(shop.pods("api")), BUSY)
+    old_pods = set(shop.pods(name))
+    shop.change("Deployment", name, {"spec": {"template": {"metadata": {"annotations": {"checksum": "2"}}}}})
+    until("the rollout", lambda: old_pods.isdisjoint(shop.pods(name)), BUSY)
 
 
-@pytest.mark.parametrize(("has_release", "result"), [(True, "inconclusive"), (False, "failed")])
-def test_outage_between_steps_is_excused_only_by_a_release(shop, monkeypatch, has_release, result):
+@pytest.mark.parametrize(("released", "result"), [("api", "inconclusive"), ("search", "inconclusive"), ("", "failed")])
+def test_outage_between_steps_is_excused_only_by_a_release(shop, monkeypatch, released, result):
     start = RunningSteps.start
 
     def break_and_start(steps, number):
         if number == 2:
-            if has_release:
-                release_api(shop)
+            if released:
+                roll_out(shop, released)
             shop.change("Deployment", "web", {"spec": {"replicas": 1}})
             until("the outage", lambda: steps.monitors[DAY].problem, BUSY)
         return start(steps, number)
