@@ -106,6 +106,16 @@ def read_references(platform: Platform, groups: Collection[str]) -> dict[str, Ob
     return {group: _reference(members[0]) for group, members in read_members(platform, groups).items()}
 
 
+def read_owners(platform: Platform, groups: Collection[str]) -> dict[str, Sequence[str]]:
+    """Return the owners of each of these workloads that has any.
+
+    Raises:
+        PlatformError: the workloads could not be read.
+    """
+    owners = {group: owners_of(members[0]) for group, members in read_members(platform, groups).items()}
+    return {group: names for group, names in owners.items() if names}
+
+
 def read_members(platform: Platform, groups: Collection[str]) -> Mapping[str, Sequence[Target]]:
     """Return each workload's running pods, or the workload itself if it has none. Deleted workloads are left out."""
     kinds = ["pod", *WORKLOAD_KINDS]

@@ -2,7 +2,8 @@
 
 from __future__ import annotations
 
-from collections.abc import Callable, Sequence
+from collections.abc import Callable, Mapping, Sequence
+from contextlib import suppress
 
 from simian_army.core.events.event import AuditEvent, Phase, Run, with_caller_owners
 from simian_army.core.events.origin import cluster_of
@@ -17,6 +18,7 @@ from simian_army.core.model.kubernetes.pods import members_of
 from simian_army.core.model.reasons import Code, Reason
 from simian_army.core.util.errors import LedgerError, PlatformError
 from simian_army.core.util.values import Value, replace
+from simian_army.engine.callers import read_owners
 from simian_army.engine.evidence.earlier_failures import with_earlier_failures
 from simian_army.engine.evidence.findings import CloudEvidence, EndedFault, Findings, Key, PodEvidence, RealWork
 from simian_army.engine.evidence.nearby_releases import ReleaseSearch
@@ -27,6 +29,7 @@ from simian_army.engine.evidence.tracked_fault import TrackedFault
 from simian_army.engine.extension import Collected
 from simian_army.measuring.run_measurements import MeasureContext, Measured
 from simian_army.results.explain.outcomes import fault_id, outcome_data, outcome_key
+from simian_army.results.runs.affected_callers import tested_callers
 from simian_army.results.verdict.known_use import shows_use
 from simian_army.results.verdict.real_work import with_readiness
 from simian_army.results.verdict.rules import decide, unexcused_harm, waited_too_long
@@ -67,7 +70,7 @@ class Verdicts(Value):
         data = _facts(ended) | OutcomeData(pods=collected.pods) | outcome_data(evidence)
         if hooks:
             data = hooks.add_details(data, findings.measured)
-        return with_caller_owners(self._outcome(ended, data), pods.caller_owners)
+        return with_caller_owners(self._outcome(ended, data), self._caller_owners(data, pods))
 
     def judge_after_error(self, tracked: TrackedFault, error: Exception) -> AuditEvent:
         """Return the outcome of a fault whose last step keeps raising. This uses only the record, and no plug-in."""
@@ -81,6 +84,15 @@ class Verdicts(Value):
             harm = Reason(Code.STEADY_STATE_BROKEN, f"harm was seen during the fault, but {gap}")
             evidence = replace(evidence, ending="for harm", ending_detail=harm)
         return self._outcome(ended, _facts(ended) | outcome_data(evidence))
+
+    def _caller_owners(self, data: OutcomeData, pods: PodEvidence) -> Mapping[str, Sequence[str]]:
+        """Return the owners of the watched callers, and of the indirect ones that have a result."""
+        unwatched = [name for name in tested_callers(data) if name not in pods.workloads]
+        cluster = self.context.kinds.platforms.get("kubernetes")
+        if unwatched and cluster:
+            with suppress(PlatformError):
+                return {**read_owners(cluster, unwatched), **pods.caller_owners}
+        return pods.caller_owners
 
     def _outcome(self, ended: EndedFault, data: OutcomeData) -> AuditEvent:
         data |= OutcomeData(awaits_probes=ended.run.measures.game_day_probe and data.outcome != BAD)

@@ -105,6 +105,7 @@ def _measurement_notes(run: RunRecord) -> list[str]:
     """Name the measured and unmeasured callers of a run that recorded no exposures, such as an eviction."""
     faults = run.injected
     known = {group for fault in faults if fault.judgement.pods for group in fault.judgement.pods.callers}
+    known.update(probe.recipient for evidence in run.evidence for probe in evidence.probes if probe.is_indirect)
     measured = known.intersection(each.group for each in run.requests if each.is_evidence)
     for evidence in run.evidence:
         measured |= known & measured_workloads(evidence)

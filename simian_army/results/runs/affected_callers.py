@@ -13,16 +13,22 @@ def affected_callers(events: Iterable[AuditEvent]) -> frozenset[str]:
     """Return the callers that one fault affected, such as ``shop/Deployment/cart``, given that fault's events.
 
     The INTENDED event has the callers of a latency, route or partition fault. The JUDGED event has those of any
-    Kubernetes fault. Other events are ignored. The result includes callers in every namespace, so filter it before
-    showing it to a tenant.
+    Kubernetes fault, and the indirect ones that it tested. Other events are ignored. The result includes callers in
+    every namespace, so filter it before showing it to a tenant.
     """
     callers = set[str]()
     for event in events:
         if event.phase is Phase.INTENDED:
             callers.update(caller.group for caller in IntentData.of(event).callers)
         elif event.phase is Phase.JUDGED and (pods := OutcomeData.of(event).pods):
-            callers.update(pods.callers, pods.unlisted_callers)
+            callers.update(pods.callers, pods.unlisted_callers, tested_callers(OutcomeData.of(event)))
     return frozenset(callers)
+
+
+def tested_callers(outcome: OutcomeData) -> list[str]:
+    """Return the callers about which an outcome has something to say, even if they call its target only indirectly."""
+    callers = {name: result for name, result in outcome.results.items() if result.role == "caller"}
+    return [name for name, result in callers.items() if result.result != "not tested" or result.retests]
 
 
 def indirect_callers(events: Iterable[AuditEvent]) -> dict[str, str]:

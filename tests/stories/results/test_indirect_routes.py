@@ -4,10 +4,11 @@ import threading
 
 import pytest
 
-from simian_army.core.events.event import Phase
+from simian_army.core.events.event import Phase, owners_by_workload
 from simian_army.core.events.payloads.results import OutcomeData
 from simian_army.core.model.reasons import Code
 from simian_army.results.base.run_record import read_record
+from simian_army.results.runs.affected_callers import affected_callers
 from tests.stories.failures import simian
 from tests.stories.pooled_caller import LATENCY, PROXY_PODS, caller_objects, shorten_waits, verdict_of
 from tests.stories.shop import OPT_IN, REFUSED, denials, events, monkey, run_monkey
@@ -74,10 +75,14 @@ def test_route_stands_in_for_the_direct_caller(shop, outage):
 
 def test_route_fails_its_own_workload_if_the_direct_caller_has_not_opted_in(shop, outage):
     shop.label("Deployment", "middle", OPT_IN, None)
+    shop.label("Deployment", "front", "simian-army/owner", "team-front")
     with shop.app() as app:
         run, _ = fail(app, outage)
         assert results(app, run)[FRONT] == "failed"
         assert results(app, run)[MIDDLE] == "not tested"
+        (judged,) = events(app, Phase.JUDGED)
+    assert list(owners_by_workload(judged)[FRONT]) == ["team-front"]
+    assert FRONT in affected_callers([judged])
 
 
 def test_undisturbed_route_tests_neither_its_workload_nor_the_target_in_full(shop):
