@@ -17,8 +17,9 @@ from statistics import fmean
 from benchmarks.real_requests import plan
 from benchmarks.real_requests.servers import prometheus
 from simian_army.core.evidence.real_work import UserRequests
+from simian_army.counters.presets import PRESETS
 from simian_army.counters.request_reader import RequestReader
-from simian_army.counters.request_sources import PRESETS, CountedService, Preset, RequestSource
+from simian_army.counters.request_sources import CountedService, Preset, RequestSource
 from simian_army.counters.samples import Period
 from simian_army.counters.waiting import ScrapePending, WaitLimits
 from simian_army.platforms.probe_server import ProbeServer
@@ -30,6 +31,7 @@ JUDGEMENTS = ("failed", "lost requests", "unproven", "unchanged")
 SERVICES = {service.name: service for service in plan.services()}
 
 ROUTERS = Preset(
+    name="routers",
     counted_by="proxy",
     metric="traefik_router_requests_total",
     services=('service=~"$namespace-$service-$port@kubernetes"',),

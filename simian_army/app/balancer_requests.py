@@ -39,9 +39,11 @@ class BalancerPlanner(Value):
         """Return the planner of a fleet that has AWS."""
         return cls(cast(Aws, fleet.platforms["aws"]), fleet.kinds)
 
-    def plan(self, run: Run, fault: Fault, bystanders: Collection[str], callers: Collection[str] | None) -> Plan:
+    def plan(
+        self, run: Run, fault: Fault, bystanders: Collection[str], callers: Collection[str] | None, start: float
+    ) -> Plan:
         """Return the readings for a fault. Callers on AWS are unknown, so they are not measured."""
-        del run, bystanders, callers
+        del run, bystanders, callers, start
         readings = list[Reading]()
         for workload in balanced_workloads(fault):
             readings += self._readings(fault, workload)

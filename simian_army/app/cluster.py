@@ -84,6 +84,7 @@ def cluster_settings(loaded: LoadedConfig, url: str = "", home: str | None = Non
         summaries=settings.observe.summaries,
         revisions=bool(settings.immune.after_rollout) or any(monkey.schedule.after for monkey in settings.monkeys),
         policies=bool(settings.safety.policies),
+        counts_routes=bool(settings.counters and settings.counters.follows_routes),
         game_days=bool(settings.game_day_objects.monkeys),
         own=_own_names(settings, own_namespace() if home is None else home),
         keep=settings.safety.quorum.keep,

@@ -2,11 +2,13 @@
 
 from __future__ import annotations
 
-from collections.abc import Callable, Collection, Sequence
+from collections.abc import Callable, Collection, Mapping, Sequence
 from datetime import timedelta
 from functools import partial
+from typing import cast
 
 from simian_army.agent.temporary_monkeys import monkey_of_held_fault
+from simian_army.app.cluster import kubernetes_of
 from simian_army.app.fleet import Fleet
 from simian_army.app.probes import ProbeFactory
 from simian_army.config.changes import SecretReader
@@ -15,17 +17,20 @@ from simian_army.core.evidence.real_work import UserRequests, WorkerProgress
 from simian_army.core.model.callers import callers_of, may_name
 from simian_army.core.model.entities import Fault, Target
 from simian_army.core.model.kubernetes.pods import PodSource
+from simian_army.core.util.errors import PlatformError
 from simian_army.core.util.values import Value, replace
+from simian_army.counters.discovery import Discovery, RecentTraffic
+from simian_army.counters.presets import PRESETS
 from simian_army.counters.progress import LOOKBACK, Worker, measure_progress
 from simian_army.counters.request_reader import RequestReader
-from simian_army.counters.request_sources import CountedService
+from simian_army.counters.request_sources import CountedService, RequestSource
 from simian_army.counters.samples import Period, find_clusters, read_samples
-from simian_army.counters.waiting import RETRY_AFTER, ScrapePending, WaitLimits
+from simian_army.counters.waiting import PROXY_TIMEOUT, RETRY_AFTER, ScrapePending, WaitLimits
 from simian_army.engine.check import allows_fault
 from simian_army.engine.evidence.pod_watch import affected_groups, find_callers
 from simian_army.engine.evidence.real_work import Plan, Reading
 from simian_army.measuring.owner_limits import limits_of_workload
-from simian_army.platforms.kubernetes.counted_workloads import CountedWorkload, read_counted_workloads
+from simian_army.platforms.kubernetes.counted_workloads import CountedWorkload, read_counted_workloads, with_entrances
 from simian_army.platforms.kubernetes.listing import run_in_parallel
 from simian_army.platforms.kubernetes.platform import Kubernetes
 from simian_army.platforms.probe_server import ProbeServer
@@ -33,25 +38,33 @@ from simian_army.safety.protected import protection
 
 
 class KnownSeries(Value):
-    """The names of a workload's Services that have request series, and whether its progress metric has any.
+    """The sources of each of a workload's Services that has any, and whether its progress metric has series.
 
-    ``clusters`` has the values of the label ``cluster``, if one Service or the worker has several.
+    ``clusters`` has a matcher for each cluster, if the series come from several. ``unlisted`` names the placeholders
+    whose objects could not be listed.
     """
 
-    services: tuple[str, ...]
+    services: Mapping[str, Sequence[RequestSource]]
     has_progress: bool
     clusters: tuple[str, ...] = ()
+    unlisted: tuple[str, ...] = ()
 
 
 class Counters(Value):
-    """The Prometheus server in the ``counters`` section. ``requests`` is None if the section names no counter."""
+    """The Prometheus server in the ``counters`` section.
+
+    ``discovery`` is None if the section has its own selectors, or counts no requests. The ``named`` sources are those
+    selectors, or the ones in ``preset``. Without a discovery's result, they are read for every Service.
+    """
 
     server: ProbeServer
-    requests: RequestReader | None
+    cluster: Kubernetes
+    discovery: Discovery | None
+    named: Sequence[RequestSource]
     max_tolerance: timedelta | None
     matchers: Sequence[str]
     sample_delay: float
-    proxy_timeout: float
+    proxy_timeout: float | None
 
     @classmethod
     def of(cls, fleet: Fleet) -> Counters:
@@ -59,22 +72,19 @@ class Counters(Value):
         loaded = fleet.context.loaded
         server = ProbeFactory(SecretReader(loaded), fleet.context.clock, fleet.connected).server("counters")
         section = loaded.settings.counters
-        assert section is not None  # noqa: S101 - narrows the type
+        cluster = kubernetes_of(fleet.platforms)
+        assert section is not None and cluster is not None  # noqa: S101, PT018 - narrows the types
         matchers = [matcher.text for matcher in section.matchers]
-        reader = RequestReader(server, source, matchers) if (source := section.source) else None
         return cls(
             server,
-            reader,
+            cluster,
+            Discovery(server, section.presets, matchers) if section.presets else None,
+            section.named_sources,
             loaded.settings.safety.max_tolerance,
             matchers,
             section.sample_delay.total_seconds(),
-            section.longest_hang,
+            None if section.proxy_timeout is None else section.proxy_timeout.total_seconds(),
         )
-
-    @property
-    def retry_for(self) -> float:
-        """The seconds for which a failed read is repeated, which a run would have waited anyway."""
-        return max(self.proxy_timeout, RETRY_AFTER)
 
     def check_server(self) -> None:
         """Send one cheap query, so that a server that is down costs a single timeout.
@@ -91,28 +101,36 @@ class Counters(Value):
         Raises:
             UsageError, PlatformError: a query is invalid or failed.
         """
-        found = run_in_parallel(self._find_series, workloads)
+        traffic, workloads = self.discover(workloads, self.server.clock.now().timestamp())
+        if self.discovery and not (traffic or self.named):
+            raise PlatformError(self.discovery.error)
+        found = run_in_parallel(partial(self._find_series, traffic), workloads)
         return {workload.name: series for workload, series in zip(workloads, found, strict=True)}
 
-    def request_reading(self, workload: CountedWorkload, name: str, *, is_taken_down: bool) -> Reading | None:
-        """Return the reading of the requests to one of a workload's Services, with its owner's tolerance."""
-        if (reader := self.requests) is None:
-            return None
+    def discover(
+        self, workloads: Sequence[CountedWorkload], at: float
+    ) -> tuple[RecentTraffic | None, list[CountedWorkload]]:
+        """Return the traffic before a Unix time if it is known, and the workloads with all that its selectors need."""
+        traffic = self.discovery.find(at) if self.discovery else None
+        sources = [PRESETS[name].source() for name in traffic.series] if traffic else self.named
+        placeholders = {name for source in sources for name in source.placeholders}
+        return traffic, with_entrances(self.cluster, workloads, placeholders)
+
+    def request_readings(
+        self, traffic: RecentTraffic | None, workload: CountedWorkload, name: str, *, is_taken_down: bool
+    ) -> list[Reading]:
+        """Return a reading for each source of one of a workload's Services, or one that has only the gap."""
+        if not (self.discovery or self.named):
+            return []
+        unread = UserRequests(workload.name, name, "proxy", lacks_ingresses=workload.ingresses is None)
+        if is_taken_down:
+            return [_unread(replace(unread, gap="taken down"))]
         service = _service(workload, name)
-        limits = limits_of_workload(workload.manifest, self.max_tolerance)
-        subject = UserRequests(
-            workload.name, name, reader.source.counted_by, lacks_ingresses=workload.ingresses is None
-        )
-        tolerant = replace(subject, tolerance=limits.tolerance, keeps_allowance=not limits.replaces_outage_rules)
-
-        def read(fault: Period, other_faults: Sequence[Period], limit: float) -> UserRequests | ScrapePending:
-            if is_taken_down:
-                return replace(subject, gap="taken down")
-            waits = WaitLimits(limit, self.sample_delay, self.proxy_timeout)
-            return reader.measure(tolerant, service, fault, other_faults, waits)
-
-        find_outage = partial(reader.find_outage, tolerant, service, sample_delay=self.sample_delay)
-        return Reading(subject, read, find_outage, self.retry_for)
+        if sources := traffic.sources_of(service) if traffic else self.named:
+            return [self._request_reading(source, workload, service) for source in sources]
+        if traffic is None:
+            return [_unread(replace(unread, gap="prometheus down"))]
+        return [_unread(replace(unread, gap="no series", spans_clusters=bool(traffic.clusters)))]
 
     def progress_reading(self, workload: CountedWorkload) -> Reading:
         """Return the reading of a worker's counter, which must rise again within the recovery limit."""
@@ -121,21 +139,56 @@ class Counters(Value):
         def read(fault: Period, _other_faults: Sequence[Period], limit: float) -> WorkerProgress | ScrapePending:
             return measure_progress(self.server, self.matchers, worker, fault, WaitLimits(limit, self.sample_delay))
 
-        return Reading(WorkerProgress(workload.name, workload.progress), read, retry_for=self.retry_for)
+        retry_for = max(self._longest_hang(PROXY_TIMEOUT), RETRY_AFTER)
+        return Reading(WorkerProgress(workload.name, workload.progress), read, retry_for=retry_for)
 
-    def _find_series(self, workload: CountedWorkload) -> KnownSeries:
+    def _request_reading(self, source: RequestSource, workload: CountedWorkload, service: CountedService) -> Reading:
+        reader = RequestReader(self.server, source, self.matchers)
+        limits = limits_of_workload(workload.manifest, self.max_tolerance)
+        hang = self._longest_hang(source.proxy_timeout)
+        subject = UserRequests(
+            workload.name,
+            service.name,
+            source.counted_by,
+            source=source.name,
+            misses_outages=source.misses_outages,
+            lacks_ingresses=workload.ingresses is None,
+        )
+        tolerant = replace(subject, tolerance=limits.tolerance, keeps_allowance=not limits.replaces_outage_rules)
+
+        def read(fault: Period, other_faults: Sequence[Period], limit: float) -> UserRequests | ScrapePending:
+            return reader.measure(tolerant, service, fault, other_faults, WaitLimits(limit, self.sample_delay, hang))
+
+        find_outage = partial(reader.find_outage, tolerant, service, sample_delay=self.sample_delay)
+        # A failed read is repeated for as long as the run would have waited anyway.
+        return Reading(subject, read, find_outage, retry_for=max(hang, RETRY_AFTER))
+
+    def _longest_hang(self, default: float) -> float:
+        return default if self.proxy_timeout is None else self.proxy_timeout
+
+    def _find_series(self, traffic: RecentTraffic | None, workload: CountedWorkload) -> KnownSeries:
         now = self.server.clock.now().timestamp()
         period = Period(now - LOOKBACK, now)
-        reader = self.requests
-        found = {name: reader.read(_service(workload, name), period).requests for name in workload.services if reader}
         worker = _worker(workload)
         is_worker = worker.metric and worker.pods
         progress = read_samples(self.server, worker.selector, period, self.matchers) if is_worker else []
+        clusters = find_clusters(progress)
 
-        clusters = max(map(find_clusters, [*found.values(), progress]), key=len)
-        if len(clusters) > 1:
-            return KnownSeries((), has_progress=False, clusters=tuple(clusters))
-        return KnownSeries(tuple(name for name, series in found.items() if series), bool(progress))
+        services = dict[str, Sequence[RequestSource]]()
+        for name in workload.services:
+            service = _service(workload, name)
+            sources = traffic.sources_of(service) if traffic else []
+            for source in () if traffic else self.named:
+                found = RequestReader(self.server, source, self.matchers).read(service, period).requests
+                sources += [source] if found else []
+                clusters += find_clusters(found)
+            clusters += traffic.clusters if traffic else ()
+            services |= {name: sources} if sources else {}
+
+        if clusters:
+            return KnownSeries({}, has_progress=False, clusters=tuple(sorted(set(clusters))))
+        entrances = {"ingress": workload.ingresses, "route": workload.routes}
+        return KnownSeries(services, bool(progress), unlisted=tuple(key for key in entrances if entrances[key] is None))
 
 
 class ReadingPlanner(Value):
@@ -146,8 +199,10 @@ class ReadingPlanner(Value):
     pod_source: Callable[[], PodSource]
     counters: Counters
 
-    def plan(self, run: Run, fault: Fault, bystanders: Collection[str], callers: Collection[str] | None) -> Plan:
-        """Return the readings for a fault. ``callers`` is None if they have not been looked up.
+    def plan(
+        self, run: Run, fault: Fault, bystanders: Collection[str], callers: Collection[str] | None, start: float
+    ) -> Plan:
+        """Return the readings for a fault at the Unix time ``start``. ``callers`` is None if they are still unknown.
 
         Raises:
             PlatformError: the workloads could not be read.
@@ -164,17 +219,16 @@ class ReadingPlanner(Value):
         elif is_meant_to_fail:
             taken_down.update((workload.namespace, name) for workload in affected for name in workload.services)
 
-        planned = set[tuple[str, str]]()
-        readings = list[Reading | None]()
-        for workload in (*affected, *consenting):
+        traffic, workloads = self.counters.discover([*affected, *consenting], start)
+        readings = dict[tuple[str, ...], Reading]()
+        for workload in workloads:
             for name in workload.services:
-                service = workload.namespace, name
-                if service not in planned:  # it is read for the first workload behind it
-                    planned.add(service)
-                    readings.append(self.counters.request_reading(workload, name, is_taken_down=service in taken_down))
+                is_taken_down = (workload.namespace, name) in taken_down
+                for reading in self.counters.request_readings(traffic, workload, name, is_taken_down=is_taken_down):
+                    readings.setdefault(_counted_requests(workload, cast(UserRequests, reading.subject)), reading)
             if workload.progress:
-                readings.append(self.counters.progress_reading(workload))
-        return Plan(list(filter(None, readings)), frozenset(workload.name for workload in consenting))
+                readings[workload.name,] = self.counters.progress_reading(workload)
+        return Plan(list(readings.values()), frozenset(workload.name for workload in consenting))
 
     def _read_affected(self, run: Run, fault: Fault, bystanders: Collection[str]) -> list[CountedWorkload]:
         """Return the target's workload, followed by the others in the blast radius."""
@@ -207,20 +261,28 @@ class ReadingPlanner(Value):
     def _read(self, run: Run, names: Sequence[str]) -> list[CountedWorkload]:
         # Tenants can read a GameDay object's result, so it must cover nothing outside their namespace.
         visible = [name for name in names if may_name(name, run.only_in)]
-        workloads = read_counted_workloads(self.cluster, visible, with_ingresses=needs_ingresses(self.fleet))
+        workloads = read_counted_workloads(self.cluster, visible)
         return [workloads[name] for name in visible]
 
 
-def needs_ingresses(fleet: Fleet) -> bool:
-    """Return True if the fleet's selectors for requests name the Ingresses in front of a Service."""
-    section = fleet.context.loaded.settings.counters
-    source = section.source if section else None
-    return source is not None and source.needs_ingresses
+def _counted_requests(workload: CountedWorkload, subject: UserRequests) -> tuple[str, ...]:
+    """Return what a reading counts, so that it is read once.
+
+    A Service is read for the first workload behind it. A known server counts a workload, however many Services it has.
+    """
+    if subject.counted_by == "server" and subject.source in PRESETS:
+        return workload.name, subject.source
+    return workload.namespace, subject.service, subject.source
+
+
+def _unread(subject: UserRequests) -> Reading:
+    return Reading(subject, lambda *_: subject, retry_for=0.0)
 
 
 def _service(workload: CountedWorkload, name: str) -> CountedService:
     ingresses = tuple((workload.ingresses or {}).get(name, ()))
-    return CountedService(workload.namespace, name, workload.services[name], workload.name, ingresses)
+    routes = tuple((workload.routes or {}).get(name, ()))
+    return CountedService(workload.namespace, name, workload.services[name], workload.name, ingresses, routes)
 
 
 def _worker(workload: CountedWorkload) -> Worker:

@@ -75,7 +75,7 @@ def judge_progress(  # noqa: PLR0911 - an ordered list of cases
 ) -> WorkerProgress | ScrapePending:
     """Return whether as many pods work as before a fault, or the time at which to look again."""
     progress = WorkerProgress(worker.workload, worker.metric)
-    if len(find_clusters(series)) > 1:
+    if find_clusters(series):
         return replace(progress, gap="no series", spans_clusters=True)
     interval = scrape_interval(series)
     if interval is None:

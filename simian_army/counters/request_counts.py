@@ -14,7 +14,8 @@ from simian_army.core.evidence.real_work import ErrorTimes, OutageState, Request
 from simian_army.core.util.values import Value, replace
 from simian_army.counters.baseline import Baseline
 from simian_army.counters.clumps import find_clumps, has_recurred
-from simian_army.counters.samples import OVERDUE, Period, find_clusters, scrape_interval
+from simian_army.counters.pushes import at_push_times
+from simian_army.counters.samples import OVERDUE, Period, find_clusters, longest_interval
 from simian_army.counters.scrapes import MISSING_SHARE, Count, RequestSamples, Scrapes
 from simian_army.counters.waiting import DEFAULT_LIMITS, RETRY_AFTER, ScrapePending, WaitLimits
 from simian_army.results.verdict.real_requests import CHANCE, FEWEST_ERRORS, chance_of_at_least, judge_requests
@@ -70,9 +71,10 @@ def count_requests(  # noqa: PLR0913 - the limits have defaults
     limits: WaitLimits = DEFAULT_LIMITS,
 ) -> UserRequests | ScrapePending:
     """Return ``subject`` with its counts and gap, or the time to wait for. ``fault`` ends with the recovery."""
-    if len(find_clusters(samples.requests)) > 1:
+    if find_clusters(samples.requests):
         return replace(subject, gap="no series", spans_clusters=True)
-    interval = scrape_interval(samples.requests)
+    samples = at_push_times(samples, fault.start)
+    interval = longest_interval(samples.requests)
     if not samples.requests:
         return replace(subject, gap="no series")
     if interval is None:
@@ -80,7 +82,8 @@ def count_requests(  # noqa: PLR0913 - the limits have defaults
         until = fault.end + LONGEST_INTERVAL
         return ScrapePending(now + RETRY_AFTER, until, unproven) if now < until else unproven
 
-    scrapes = Scrapes.of(samples, interval, fault.start)
+    # A server's counters stop with its pod, so they are not waited for.
+    scrapes = Scrapes.of(samples, interval, math.inf if subject.counted_by == "server" else fault.start)
     baseline = Baseline.before(scrapes, fault.start, other_faults) or Baseline.assumed(scrapes)
     counters = _Counters(scrapes, baseline, other_faults)
     deadline = fault.end + max(limits.recovery_limit, subject.tolerance or 0.0)
@@ -98,8 +101,9 @@ def find_current_outage(
     subject: UserRequests, samples: RequestSamples, other_faults: Sequence[Period], now: float, sample_delay: float
 ) -> UserRequests | None:
     """Return the counts of the newest scrapes if they have enough errors to fail a run, and those have not stopped."""
-    interval = scrape_interval(samples.requests)
-    if interval is None or len(find_clusters(samples.requests)) > 1:
+    samples = at_push_times(samples, now)
+    interval = longest_interval(samples.requests)
+    if interval is None or find_clusters(samples.requests):
         return None
     scrapes = Scrapes.of(samples, interval, now)
     newest = max(scrapes.latest)
@@ -187,6 +191,8 @@ class _Counters(Value):
         steps = self.scrapes.split(start, end)
         if not gap and any(map(self._has_vanished, steps)):
             gap = "vanished traffic"
+        if subject.counted_by == "server" and self._has_outlived_a_pod(window, end):
+            gap = ""
         if follows_fault or not self.baseline.all_steps:
             gap = "earlier fault" if self.baseline.all_steps else "no baseline"
         counted = replace(self.compare(subject, window), gap=gap, is_ambiguous=_is_ambiguous(window, steps))
@@ -282,6 +288,14 @@ class _Counters(Value):
     def _find_error_times(self, fault: Period, steps: Sequence[Count]) -> ErrorTimes | None:
         times = [count.span.end for count in steps if self.baseline.has_raised_errors(count)]
         return ErrorTimes(times[0], times[-1], fault.start, fault.end) if times else None
+
+    def _has_outlived_a_pod(self, window: Count, end: float) -> bool:
+        """Return True if a target stopped or restarted, but requests were counted until the ``end``.
+
+        A server's counters always stop with its pod. If that were a gap, no retest could close their failure.
+        """
+        newest = self.scrapes.count(end - 2 * self.scrapes.interval, end)
+        return not window.is_complete and window.requests >= FEWEST_ERRORS and newest.requests > 0
 
     def _has_vanished(self, step: Count) -> bool:
         baseline = self.baseline

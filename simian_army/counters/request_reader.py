@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from collections.abc import Sequence
+from collections.abc import Iterable, Sequence
 
 from simian_army.core.evidence.real_work import UserRequests
 from simian_army.core.util.errors import PlatformError, UsageError
@@ -15,6 +15,7 @@ from simian_army.counters.scrapes import RequestSamples
 from simian_army.counters.waiting import DEFAULT_LIMITS, ScrapePending, WaitLimits
 from simian_army.platforms.probe_server import ProbeServer
 from simian_army.platforms.prometheus_series import Series
+from simian_army.platforms.promql import Query
 
 HISTORY = 3600.0
 """The seconds before a fault that are read for its baseline.
@@ -93,15 +94,16 @@ class RequestReader(Value):
                 raise PlatformError(f"no response within {self.server.timeout:g} s")
             return read_samples(replace(self.server, timeout=remaining), selector, period, self.matchers)
 
-        for selectors in self.source.variants:
-            # Requests are read first, so that the errors include every scrape that the requests include.
-            requests = read(service.fill(selectors.requests))
-            if not requests:
-                continue
-            errors: dict[frozenset[tuple[str, str]], Series] = {}  # a series may match several selectors
-            for selector in selectors.errors:
-                errors |= {frozenset(series.labels.items()): series for series in read(service.fill(selector))}
-            unrouted = read(self.source.unrouted) if self.source.unrouted else []
-            ambiguous = read(service.fill(selectors.ambiguous)) if selectors.ambiguous else []
-            return RequestSamples(requests, list(errors.values()), unrouted, ambiguous)
-        return RequestSamples((), ())
+        def read_all(selectors: Iterable[Query | None]) -> list[Series]:
+            found = [series for selector in selectors if selector for series in read(service.fill(selector))]
+            # A series may match several selectors.
+            return list({frozenset(series.labels.items()): series for series in found}.values())
+
+        variants = self.source.variants
+        # Requests are read first, so that the errors include every scrape that the requests include.
+        requests = read_all(variant.requests for variant in variants)
+        if not requests:
+            return RequestSamples((), ())
+        errors = read_all(selector for variant in variants for selector in variant.errors)
+        ambiguous = read_all(variant.ambiguous for variant in variants)
+        return RequestSamples(requests, errors, read_all([self.source.unrouted]), ambiguous)

@@ -1,9 +1,9 @@
-"""Where real requests are counted: the presets for common proxies, and the selectors that users write."""
+"""Describe where real requests are counted, by a preset or by the selectors that users write."""
 
 from __future__ import annotations
 
 import re
-from collections.abc import Mapping
+from functools import cache
 
 from simian_army.core.evidence.real_work import CountedBy
 from simian_army.core.util.text import quoted
@@ -11,13 +11,15 @@ from simian_army.core.util.values import Value
 from simian_army.counters.waiting import PROXY_TIMEOUT
 from simian_army.platforms.promql import Placeholder, Query, parse
 
-PLACEHOLDERS = ("namespace", "service", "port", "group", "ingress")
+PLACEHOLDERS = ("namespace", "service", "port", "group", "ingress", "route")
 
-_LISTS = {"port": "a Service's ports", "ingress": "a Service's Ingresses"}
+_LISTS = {"port": "a Service's ports", "ingress": "a Service's Ingresses", "route": "a Service's route rules"}
 """The placeholders that match any of several values."""
 
-_NO_INGRESS = "NO_INGRESS"
+_NO_OBJECT = "NO_OBJECT"
 """No object can have this name. An empty pattern would match every series that lacks the label."""
+
+_EXAMPLE = 'http_requests_total{namespace="$namespace", service="$service"}'
 
 _MATCHER = r"""\s*[a-zA-Z_]\w*\s*(?:=~|!~|!=|=)\s*(?:"(?:\\.|[^"\\\n])*"|'(?:\\.|[^'\\\n])*'|`[^`]*`)\s*"""
 _SELECTOR = rf"\s*(?:[a-zA-Z_:][\w:]*\s*)?\{{{_MATCHER}(?:,{_MATCHER})*(?:,\s*)?\}}\s*"
@@ -27,7 +29,8 @@ class CountedService(Value):
     """A Service whose requests are counted.
 
     ``ports`` has the names and the numbers of its ports, since an Ingress may use either. ``workload`` is the workload
-    behind it, such as ``shop/Deployment/api``. ``ingresses`` has the names of the Ingresses that lead to it.
+    behind it, such as ``shop/Deployment/api``. ``ingresses`` has the names of the Ingresses that lead to it, and
+    ``routes`` the Gateway API's rules, such as ``httproute/shop/www/rule/0``.
     """
 
     namespace: str
@@ -35,19 +38,20 @@ class CountedService(Value):
     ports: tuple[str, ...]
     workload: str
     ingresses: tuple[str, ...] = ()
+    routes: tuple[str, ...] = ()
 
     def fill(self, selector: Query) -> str:
         """Return the selector for this Service. Every name is escaped."""
         values = {"namespace": self.namespace, "service": self.name, "group": self.workload.rpartition("/")[2]}
         # Traefik replaces each run of dots and hyphens in a name with one hyphen.
         ingresses = {spelling for name in self.ingresses for spelling in (name, re.sub(r"[.-]+", "-", name))}
-        lists = {"port": self.ports, "ingress": tuple(sorted(ingresses)) or (_NO_INGRESS,)}
+        lists = {"port": self.ports, "ingress": tuple(sorted(ingresses)), "route": self.routes}
         text = ""
         for part in selector.parts:
             if isinstance(part, str):
                 text += part
             elif part.name in lists:
-                text += f"({'|'.join(map(part.put, lists[part.name]))})"
+                text += f"({'|'.join(map(part.put, lists[part.name] or (_NO_OBJECT,)))})"
             else:
                 text += part.put(values[part.name])
         return text
@@ -62,104 +66,68 @@ class Selectors(Value):
 
 
 class RequestSource(Value):
-    """The series in which requests are counted. The first of the ``variants`` that finds any requests applies.
+    """The series in which requests are counted: all that any of the ``variants`` selects.
 
-    ``unrouted`` selects the requests that the proxy rejected without counting them for any Service.
+    The ledger stores the ``name``. ``unrouted`` selects the requests that the proxy rejected without counting them for
+    any Service. A source that ``misses_outages`` cannot see refusals or an empty Service, so it can only fail a run.
     """
 
+    name: str
     counted_by: CountedBy
     variants: tuple[Selectors, ...]
-    unrouted: str = ""
+    unrouted: Query | None = None
+    misses_outages: bool = False
+    proxy_timeout: float = PROXY_TIMEOUT
 
     @property
-    def needs_ingresses(self) -> bool:
-        """True if a selector has the placeholder ``$ingress``."""
+    def can_only_fail(self) -> bool:
+        """True if these counters cannot earn a plain pass."""
+        return self.misses_outages or self.counted_by == "server"
+
+    @property
+    def placeholders(self) -> set[str]:
+        """The names of the placeholders in the selectors."""
         queries = [query for variant in self.variants for query in (variant.requests, *variant.errors)]
-        return any("ingress" in query.names for query in queries)
+        return {name for query in (*queries, self.unrouted) if query for name in query.names}
 
 
 class Preset(Value):
-    """A proxy's counter.
+    """A known program's counter, as one row of the table in ``presets``.
 
-    ``services`` lists the ways in which its labels can name a Service. A series counts errors if it matches any of the
-    ``failures``. If it matches ``ambiguous``, it counts both successes and errors.
+    - ``only``: matchers for the series that count users' requests, if not all do.
+    - ``services``: the ways in which its labels can name a Service.
+    - ``failures``: a series counts errors if it matches any of these.
+    - ``ambiguous``: matches the series that count both successes and errors.
+    - ``run_with``: the real programs whose counters have been recorded and judged.
     """
 
+    name: str
     counted_by: CountedBy
     metric: str
     services: tuple[str, ...]
     failures: tuple[str, ...]
+    only: str = ""
     unrouted: str = ""
     ambiguous: str = ""
+    misses_outages: bool = False
     proxy_timeout: float = PROXY_TIMEOUT
+    run_with: str = ""
 
     def source(self) -> RequestSource:
         """Return the preset's selectors."""
+
+        def select(*matchers: str) -> Query:
+            return parse_selector(f"{self.metric}{{{', '.join(filter(None, (self.only, *matchers)))}}}")
+
         variants = []
         for service in self.services:
-            requests = parse_selector(f"{self.metric}{{{service}}}")
-            errors = (parse_selector(f"{self.metric}{{{service}, {failure}}}") for failure in self.failures)
-            ambiguous = parse_selector(f"{self.metric}{{{service}, {self.ambiguous}}}") if self.ambiguous else None
-            variants.append(Selectors(requests, tuple(errors), ambiguous))
-        return RequestSource(self.counted_by, tuple(variants), self.unrouted)
-
-
-_TRAEFIK_NAMES = (
-    "$namespace-$service-$port@kubernetes",
-    "$namespace-$ingress-$service-$port@kubernetesingressnginx",  # since 3.6.4
-    "$namespace-$service-http-$port@kubernetesgateway",  # from 3.3 to 3.7.5
-    "httproute-.+-svc-$namespace-$service-[0-9]+@kubernetesgateway",  # since 3.7.6; it ends with the backend's index
-)
-"""A Service's name in each of Traefik's providers. During a migration, several of them serve it at the same time."""
-
-_TRAEFIK_SERVICE = "|".join(_TRAEFIK_NAMES)
-
-# If the scraper attaches its own `namespace` or `service` label, it renames the proxy's to `exported_...`.
-PRESETS: Mapping[str, Preset] = {
-    "traefik": Preset(
-        counted_by="proxy",
-        metric="traefik_service_requests_total",
-        # IngressRoutes are not covered, because their services are named after a hash of the route.
-        # `shop/api-v2` and `shop-api/v2` get the same name if they use the same port.
-        services=(f'service=~"{_TRAEFIK_SERVICE}"', f'exported_service=~"{_TRAEFIK_SERVICE}"'),
-        # A gRPC call's code is its gRPC status: DEADLINE_EXCEEDED, INTERNAL, UNAVAILABLE and DATA_LOSS are errors.
-        failures=('code=~"5..|499|4|13|14|15"',),
-        # Traefik reads that status from a header, and counts 2 (UNKNOWN) without one. That could be a success whose
-        # status is in a trailer, or Traefik's own 502.
-        ambiguous='code="2"',
-        unrouted='traefik_entrypoint_requests_total{code=~"404|503"}',
-    ),
-    "ingress-nginx": Preset(
-        counted_by="proxy",
-        metric="nginx_ingress_controller_requests",
-        services=(
-            'exported_namespace="$namespace", exported_service="$service"',
-            'exported_namespace="$namespace", exported_service="", service="$service"',
-            'exported_namespace="", exported_service="", namespace="$namespace", service="$service"',
-        ),
-        # With --report-status-classes, 499 becomes `4xx`, so abandoned requests are not counted as errors.
-        failures=('status=~"5..|499"',),
-        proxy_timeout=3 * PROXY_TIMEOUT,  # by default, it tries a request three times
-    ),
-    "istio": Preset(
-        counted_by="client",
-        metric="istio_requests_total",
-        # Only sidecars and gateways report as the source. An ambient mesh's waypoints are not counted.
-        services=(
-            'reporter="source", destination_service_namespace="$namespace", destination_service_name="$service"',
-        ),
-        # The code is 0 if the client disconnected before the response (the flag DC).
-        # The gRPC codes are CANCELLED, and those that point to the server rather than to the request.
-        failures=('response_code=~"5..|0"', 'grpc_response_status=~"1|2|4|12|13|14|15"'),
-    ),
-    "linkerd": Preset(
-        counted_by="client",
-        # A request that never gets a response is not counted, and can show only as vanished traffic.
-        metric="response_total",
-        services=('direction="outbound", dst_namespace="$namespace", dst_service="$service"',),
-        failures=('classification="failure"',),
-    ),
-}
+            errors = tuple(select(service, failure) for failure in self.failures)
+            ambiguous = select(service, self.ambiguous) if self.ambiguous else None
+            variants.append(Selectors(select(service), errors, ambiguous))
+        unrouted = parse_any_selector(self.unrouted) if self.unrouted else None
+        return RequestSource(
+            self.name, self.counted_by, tuple(variants), unrouted, self.misses_outages, self.proxy_timeout
+        )
 
 
 def parse_label_matcher(text: str) -> Query:
@@ -179,12 +147,22 @@ def parse_selector(text: str) -> Query:
     Raises:
         ValueError: the text is not a plain selector, or would select the same series for every Service.
     """
+    selector = parse_any_selector(text)
+    if selector.names.isdisjoint({"service", "group", "route"}):
+        raise ValueError(f"{quoted(text)} is the same for every Service: add $service or $group, as in {_EXAMPLE}")
+    return selector
+
+
+@cache  # the presets' selectors are needed for every Service
+def parse_any_selector(text: str) -> Query:
+    """Parse a series selector, which may have placeholders.
+
+    Raises:
+        ValueError: the text is not a plain selector.
+    """
     selector = parse(text, PLACEHOLDERS)
-    example = 'http_requests_total{namespace="$namespace", service="$service"}'
     if not re.fullmatch(_SELECTOR, text):
-        raise ValueError(f"{quoted(text)} is not a plain selector: use no functions or ranges, as in {example}")
-    if selector.names.isdisjoint({"service", "group"}):
-        raise ValueError(f"{quoted(text)} is the same for every Service: add $service or $group, as in {example}")
+        raise ValueError(f"{quoted(text)} is not a plain selector: use no functions or ranges, as in {_EXAMPLE}")
     for part in selector.parts:
         if isinstance(part, Placeholder) and part.name in _LISTS and not part.pattern:
             raise ValueError(

@@ -2,17 +2,26 @@
 
 from __future__ import annotations
 
+import json
 import math
 from collections.abc import Iterable, Sequence
 from itertools import pairwise
 from statistics import median_low
 
+from simian_army.core.util.grouping import group_by
 from simian_army.core.util.values import Value
 from simian_army.platforms.probe_server import ProbeServer
 from simian_army.platforms.prometheus_series import Series, read_matrix
 
 OVERDUE = 1.5
 """After this many intervals without a sample, a scrape is missing rather than late."""
+
+CLUSTER_LABELS = ("cluster", "k8s_cluster_name", "kubernetes_cluster")
+
+_TARGET_LABELS = ("job", "instance", "pod", "exported_job", "exported_instance", "k8s_pod_name")
+
+_FEWEST_SAMPLES = 4
+"""With fewer samples, one failed scrape could double a series' median interval."""
 
 
 class Period(Value):
@@ -51,9 +60,30 @@ def read_samples(server: ProbeServer, selector: str, period: Period, matchers: S
     return found
 
 
-def find_clusters(series: Iterable[Series]) -> list[str]:
-    """Return the values of the label ``cluster``. Thanos and Mimir often store clusters with the same namespaces."""
-    return sorted({each.labels.get("cluster", "") for each in series})
+def find_clusters(series: Sequence[Series]) -> list[str]:
+    """Return a matcher for each cluster, such as ``cluster="staging"``, if the series seem to come from several.
+
+    Thanos and Mimir often store clusters with the same namespaces.
+    """
+    for label in CLUSTER_LABELS:
+        names = {each.labels.get(label, "") for each in series}
+        if label != "cluster":  # a server's own series lack `cluster`, whereas any application may omit the others
+            names.discard("")
+        if len(names) > 1:
+            return [f"{label}={json.dumps(name)}" for name in sorted(names)]
+    return []
+
+
+def target_of(series: Series) -> tuple[str, ...]:
+    """Return the identity of the process that counts a series, even if a collector relays it."""
+    return tuple(series.labels.get(label, "") for label in _TARGET_LABELS)
+
+
+def longest_interval(series: Sequence[Series]) -> float | None:
+    """Return the scrape interval of the slowest target. Each team may choose its own for its applications."""
+    established = [each for each in series if len(each.samples) >= _FEWEST_SAMPLES]
+    intervals = filter(None, map(scrape_interval, group_by(established, target_of).values()))
+    return max(intervals, default=None) or scrape_interval(series)
 
 
 def scrape_interval(series: Iterable[Series]) -> float | None:

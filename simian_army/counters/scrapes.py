@@ -14,7 +14,7 @@ from itertools import accumulate, pairwise
 from statistics import median_low
 
 from simian_army.core.util.values import Value
-from simian_army.counters.samples import OVERDUE, Period
+from simian_army.counters.samples import OVERDUE, Period, target_of
 from simian_army.platforms.prometheus_series import Series
 
 SURGE = 10
@@ -89,8 +89,7 @@ class Scrapes(Value):
         groups: dict[tuple[str, ...], tuple[list[Series], ...]] = defaultdict(lambda: ([], [], [], []))
         for position, found in enumerate((samples.requests, samples.errors, samples.unrouted, samples.ambiguous)):
             for series in found:
-                key = tuple(series.labels.get(label, "") for label in ("job", "instance", "pod"))
-                groups[key][position].append(series)
+                groups[target_of(series)][position].append(series)
         targets = [_build_target(RequestSamples(*group), interval) for group in groups.values() if group[0]]
         return cls(targets, interval, fault_start)
 

@@ -9,26 +9,49 @@ from pathlib import Path
 import pytest
 
 from simian_army.core.util.errors import ConfigError
-from simian_army.counters.request_sources import PRESETS, CountedService, RequestSource
+from simian_army.counters.presets import PRESETS
+from simian_army.counters.request_sources import CountedService, RequestSource
 from tests.config.complete_config import load_with, mistakes_with
 
 SERVER = {"prometheus": "http://p.example:9090"}
 OWN = {"requests": 'hits{app="$group"}', "errors": 'hits{app="$group", code="500"}', "counted_by": "server"}
 
 
-def source(folder: Path, **keys: str) -> RequestSource | None:
-    counters = load_with(folder, {"counters": json.dumps(SERVER | keys)}).settings.counters
-    assert counters
-    return counters.source
+def section(folder, **keys):
+    return load_with(folder, {"counters": json.dumps(SERVER | keys)}).settings.counters
 
 
-def test_server_alone_counts_no_requests(tmp_path: Path) -> None:
-    assert source(tmp_path) is None
+def source(folder: Path, **keys: str) -> RequestSource:
+    (named,) = section(folder, **keys).named_sources
+    return named
 
 
+def test_server_alone_discovers_every_source(tmp_path):
+    assert section(tmp_path).presets == list(PRESETS.values())
+
+
+@pytest.mark.registry
 @pytest.mark.parametrize("preset", PRESETS)
-def test_every_preset_can_be_named(tmp_path: Path, preset: str) -> None:
-    assert source(tmp_path, preset=preset) == PRESETS[preset].source()
+def test_every_preset_can_be_named(tmp_path, preset):
+    assert PRESETS[preset].source() in section(tmp_path, preset=preset).named_sources
+
+
+@pytest.mark.parametrize(
+    ("keys", "names"),
+    [
+        ({"preset": ["haproxy", "spring"]}, ["haproxy", "spring-client", "spring-server"]),
+        ({"preset": "istio"}, ["istio", "istio-waypoint"]),
+        ({"preset": "opentelemetry-http-client"}, ["opentelemetry-http-client"]),
+        ({"preset": "none"}, []),
+        (OWN, []),
+    ],
+)
+def test_discovery_can_be_restricted(tmp_path, keys, names):
+    assert [preset.name for preset in section(tmp_path, **keys).presets] == names
+
+
+def test_unrouted_requests_need_no_placeholder(tmp_path):
+    assert source(tmp_path, **OWN, unrouted='rejected{code="503"}').unrouted.text == 'rejected{code="503"}'
 
 
 def test_own_selectors_are_filled_for_each_service(tmp_path: Path) -> None:
@@ -73,8 +96,12 @@ def test_placeholder_in_braces_may_touch_other_letters(tmp_path: Path) -> None:
 @pytest.mark.parametrize(
     ("keys", "place", "hint"),
     [
-        ({"preset": "trafik"}, "counters.preset", "traefik"),
+        ({"preset": "trafik"}, "counters.preset[0]", "traefik"),
         ({"preset": "istio", "counted_by": "proxy"}, "counters.counted_by", "preset"),
+        ({"preset": ["none", "istio"]}, "counters.preset", "remove"),
+        ({"preset": []}, "counters.preset", "empty"),
+        ({"unrouted": 'rejected{code="503"}'}, "counters", "requests"),
+        (OWN | {"unrouted": "sum(rejected)"}, "counters.unrouted", "selector"),
         ({"requests": OWN["requests"]}, "counters", "errors"),
         (OWN | {"requests": 'rate(hits{app="$group"}[1m])'}, "counters.requests", "selector"),
         (OWN | {"requests": 'hits{namespace="$namespace"}'}, "counters.requests", "$service"),
@@ -97,19 +124,3 @@ def test_unknown_key_lists_only_keys_that_the_section_accepts(tmp_path):
     with pytest.raises(ConfigError, match="available: .*preset") as caught:
         load_with(tmp_path, {"counters": json.dumps(SERVER | {"zzz": 1})})
     assert "alertmanager" not in str(caught.value)
-
-
-@pytest.mark.parametrize(
-    ("keys", "seconds"),
-    [
-        ({"preset": "traefik"}, 60),
-        ({"preset": "ingress-nginx"}, 180),
-        ({"preset": "ingress-nginx", "proxy_timeout": "1m"}, 60),
-        ({"preset": "ingress-nginx", "proxy_timeout": "0s"}, 0),
-        ({"proxy_timeout": "10m"}, 600),
-    ],
-)
-def test_wait_for_hung_requests(tmp_path: Path, keys: dict[str, str], seconds: float) -> None:
-    counters = load_with(tmp_path, {"counters": json.dumps(SERVER | keys)}).settings.counters
-    assert counters
-    assert counters.longest_hang == seconds

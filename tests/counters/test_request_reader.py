@@ -7,8 +7,9 @@ from urllib.parse import parse_qs
 import pytest
 
 from simian_army.core.evidence.real_work import UserRequests
+from simian_army.counters.presets import PRESETS
 from simian_army.counters.request_reader import RequestReader
-from simian_army.counters.request_sources import PRESETS, CountedService
+from simian_army.counters.request_sources import CountedService
 from simian_army.counters.samples import Period, read_samples
 from simian_army.platforms.probe_server import ProbeServer
 from simian_army.testing.fakes import FakeClock
@@ -26,8 +27,8 @@ def test_history_shrinks_with_the_number_of_series(pods, history):
     def answer(request):
         (query,) = parse_qs(request.content.decode())["query"]
         ranges.append(int(re.search(r"\[(\d+)s\]", query)[1]))
-        minute = {"values": [[now - age, "1"] for age in range(50, -1, -10)]}
-        pairs = [minute] * pods**2 if len(ranges) == 1 else []
+        minute = [[now - age, "1"] for age in range(50, -1, -10)]
+        pairs = [{"metric": {"pair": str(pair)}, "values": minute} for pair in range(pods**2) if len(ranges) == 1]
         return Reply(200, {"status": "success", "data": {"resultType": "matrix", "result": pairs}})
 
     with serving(answer) as server:

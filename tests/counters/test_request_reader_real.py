@@ -2,18 +2,18 @@
 
 from __future__ import annotations
 
-import subprocess
 from collections.abc import Iterator
 
 import pytest
 
 from simian_army.core.evidence.real_work import UserRequests
+from simian_army.counters.presets import PRESETS
 from simian_army.counters.request_reader import RequestReader
-from simian_army.counters.request_sources import PRESETS, CountedService
+from simian_army.counters.request_sources import CountedService
 from simian_army.counters.samples import Period
 from simian_army.counters.waiting import WaitLimits
 from simian_army.testing.fakes import FakeClock
-from tests.safety.probes.monitoring import binary, running
+from tests.counters.backfill import prometheus_with
 from tests.safety.probes.probing import server
 
 pytestmark = pytest.mark.real
@@ -23,6 +23,7 @@ FAULT = Period(NOW - 85, NOW - 75)
 
 TRAEFIK = "traefik_service_requests_total"
 NGINX = "nginx_ingress_controller_requests"
+ENVOY = "envoy_cluster_upstream_rq"
 ISTIO = 'istio_requests_total{destination_service_namespace="shop",destination_service_name="api"'
 LINKERD = 'response_total{dst_namespace="shop",dst_service="api"'
 SCRAPER = 'namespace="ingress",service="controller"'
@@ -34,6 +35,8 @@ SUCCESSES = (
     f'{NGINX}{{{SCRAPER},exported_namespace="shop",exported_service="cart",status="200"}}',
     f'{NGINX}{{namespace="ingress",exported_namespace="shop",service="search",status="200"}}',
     f'{ISTIO},reporter="source",response_code="200"}}',
+    f'{ISTIO},reporter="waypoint",response_code="200"}}',
+    f'{ENVOY}{{envoy_cluster_name="httproute/shop/www/rule/1",envoy_response_code="200"}}',
     f'{LINKERD},direction="outbound",classification="success"}}',
 )
 """Each of these counts 30 requests in every scrape."""
@@ -56,8 +59,11 @@ BURSTS = (
     f'{ISTIO},reporter="source",response_code="0",response_flags="DC"}}',
     f'{ISTIO},reporter="source",response_code="200",grpc_response_status="14"}}',
     f'{ISTIO},reporter="source",response_code="503",grpc_response_status="14"}}',
+    f'{ISTIO},reporter="waypoint",response_code="503"}}',
     f'{ISTIO},reporter="destination",response_code="503"}}',
     f'{LINKERD},direction="outbound",classification="failure"}}',
+    f'{ENVOY}{{envoy_cluster_name="httproute/shop/www/rule/1",envoy_response_code="503"}}',
+    f'{ENVOY}{{envoy_cluster_name="httproute/shop/www/rule/10",envoy_response_code="503"}}',
     f'{LINKERD},direction="inbound",classification="failure"}}',
 )
 """Each of these appears with 10 requests in the scrape after the fault."""
@@ -68,16 +74,14 @@ def prometheus(tmp_path_factory: pytest.TempPathFactory) -> Iterator[str]:
     folder = tmp_path_factory.mktemp("prometheus")
     lines = [f"{series} {30 * scrape} {NOW - 600 + 30 * scrape}" for series in SUCCESSES for scrape in range(1, 21)]
     lines += [f"{series} 10 {NOW - age}" for series in BURSTS for age in (60, 30, 0)]
-    (folder / "samples.txt").write_text("\n".join([*lines, "# EOF\n"]))
-    command = [binary("promtool"), "tsdb", "create-blocks-from", "openmetrics", "samples.txt", "data"]
-    subprocess.run(command, cwd=folder, check=True, capture_output=True)
-    with running("prometheus", folder, "{}", f"--storage.tsdb.path={folder / 'data'}") as url:
+    with prometheus_with(folder, lines) as url:
         yield url
 
 
 def measure(url: str, preset: str, namespace: str, name: str, *matchers: str) -> UserRequests:
     reader = RequestReader(server(url, clock=FakeClock()), PRESETS[preset].source(), matchers)
-    service = CountedService(namespace, name, ("80", "http"), f"{namespace}/Deployment/{name}", ("www",))
+    routes = (f"httproute/{namespace}/www/rule/1",)
+    service = CountedService(namespace, name, ("80", "http"), f"{namespace}/Deployment/{name}", ("www",), routes)
     limits = WaitLimits(proxy_timeout=0)  # the samples end before a hung request could have timed out
     counted = reader.measure(UserRequests(service.workload, name, "proxy"), service, FAULT, limits=limits)
     assert isinstance(counted, UserRequests)
@@ -93,6 +97,8 @@ def measure(url: str, preset: str, namespace: str, name: str, *matchers: str) ->
         ("ingress-nginx", "cart", 40, 10),
         ("ingress-nginx", "search", 30, 0),
         ("istio", "api", 60, 30),
+        ("istio-waypoint", "api", 40, 10),
+        ("envoy-gateway", "api", 40, 10),
         ("linkerd", "api", 40, 10),
     ],
 )

@@ -43,6 +43,7 @@ from tests.safety.scenes import scene
 from tests.sources import source_files
 from tools.docs import (
     configuration,
+    counters,
     faults,
     guards,
     install,
@@ -160,6 +161,7 @@ def test_contributors_find_all_notes() -> None:
     [
         (configuration.PAGE, configuration.part),
         (configuration.RULES_PAGE, configuration.part),
+        (counters.PAGE, counters.part),
         (faults.PAGE, faults.part),
         (guards.PAGE, guards.part),
         (install.PAGE, install.part),

@@ -3,23 +3,24 @@
 from __future__ import annotations
 
 from bisect import bisect_left
-from dataclasses import replace
+from dataclasses import dataclass, replace
+from functools import partial
 from operator import itemgetter
 
 from simian_army.core.evidence.fault_evidence import ProbeEvidence
 from simian_army.core.evidence.real_work import UserRequests
 from simian_army.core.evidence.retests import EarlierFailure
 from simian_army.core.util.values import replace as replace_value
+from simian_army.counters.presets import PRESETS
 from simian_army.counters.request_counts import count_requests, find_current_outage
 from simian_army.counters.request_reader import HISTORY
-from simian_army.counters.request_sources import PRESETS
 from simian_army.counters.samples import Period
 from simian_army.counters.scrapes import RequestSamples
 from simian_army.counters.waiting import SAMPLE_DELAY, ScrapePending, WaitLimits
 from simian_army.platforms.prometheus_series import Series
-from simian_army.results.verdict.real_work import counter_name
+from simian_army.results.verdict.real_work import counter_name, failing_services
 from tests.histories.counter_samples import Scrape, draw_scrapes, find_truth, has_gap, healthy_wait, is_cluster_named
-from tests.histories.trials import EPOCH, WORKLOAD, Trial, evidence_of, follow_counters, judge
+from tests.histories.trials import EPOCH, WORKLOAD, Trial, Truth, evidence_of, follow_counters, judge
 from tests.histories.truth import RECOVERY_LIMIT, History, Outage, draw_monitoring
 
 STORED_AFTER = 0.5
@@ -29,40 +30,57 @@ OTHER_ROUTE = ProbeEvidence("Service shop/api", WORKLOAD, "held", requests=300)
 """Test requests to a route that users do not call, and that never fails."""
 
 
+@dataclass(frozen=True)
+class Source:
+    """The ``series`` that one source has stored."""
+
+    name: str
+    counted_by: str
+    series: list[Series]
+
+
 def run(history: History, retested: EarlierFailure | None) -> Trial:
     """Measure a history as the engine does, and return the verdict."""
     history = draw_monitoring(history)
-    preset = PRESETS["ingress-nginx" if history.tries > 1 else "traefik"]
-    limits = WaitLimits(RECOVERY_LIMIT, proxy_timeout=preset.proxy_timeout)
     proxies = draw_scrapes(history)
     truth = replace(find_truth(history, proxies, STORED_AFTER), has_gap=has_gap(history))
-    series = _store(history, proxies)
-    subject = UserRequests(
-        WORKLOAD, "api", "proxy", tolerance=history.tolerance, keeps_allowance=history.tolerance is None
-    )
+    return measure(history, truth, [Source("proxy", "proxy", store(history, proxies))], retested)
+
+
+def measure(history: History, truth: Truth, sources: list[Source], retested: EarlierFailure | None) -> Trial:
+    """Read each source, and return the verdict on all of them."""
+    preset = PRESETS["ingress-nginx" if history.tries > 1 else "traefik"]
+    limits = WaitLimits(RECOVERY_LIMIT, proxy_timeout=preset.proxy_timeout)
     fault = Period(EPOCH, EPOCH + history.seconds)
     others = []
     if history.retested_after is not None:
         others.append(Period(fault.start - history.retested_after, fault.end - history.retested_after))
 
-    if find_current_outage(subject, _read(series, EPOCH), others, EPOCH, SAMPLE_DELAY):
-        return Trial(history, truth, "denied")
+    def subject_of(source: Source) -> UserRequests:
+        tolerance = {"tolerance": history.tolerance, "keeps_allowance": history.tolerance is None}
+        return UserRequests(WORKLOAD, "api", source.counted_by, source=source.name, **tolerance)
 
-    def read(now: float) -> UserRequests | ScrapePending:
-        counted = count_requests(subject, _read(series, now), fault, others, now, limits=limits)
+    def read(source: Source, now: float) -> UserRequests | ScrapePending:
+        counted = count_requests(subject_of(source), _read(source.series, now), fault, others, now, limits=limits)
         if isinstance(counted, ScrapePending):  # skip the reads that would come too early
             return replace_value(counted, expected=counted.expected + STORED_AFTER + 0.01)
         return counted
 
-    counted, now = follow_counters(history, subject, read, retry_for=limits.proxy_timeout)
-    if counted is None:
+    for source in sources:
+        if find_current_outage(subject_of(source), _read(source.series, EPOCH), others, EPOCH, SAMPLE_DELAY):
+            return Trial(history, truth, "denied")
+
+    follow = partial(follow_counters, history, retry_for=limits.proxy_timeout)
+    counts, ends = zip(*(follow(subject_of(source), partial(read, source)) for source in sources), strict=True)
+    if None in counts:
         return Trial(history, truth, "endless")
 
-    names = (counter_name(counted),)
+    evidence = evidence_of(history, retested, user_requests=counts)
+    names = tuple(map(counter_name, failing_services(evidence)))
     failure = EarlierFailure("fault", "run", WORKLOAD, counters=names, strict_counters=names)
-    trial = judge(history, truth, evidence_of(history, retested, user_requests=(counted,)), failure)
-    both = evidence_of(history, retested, user_requests=(counted,), probes=(OTHER_ROUTE,))
-    is_slow = now > fault.end + healthy_wait(history) + SAMPLE_DELAY
+    trial = judge(history, truth, evidence, failure)
+    both = evidence_of(history, retested, user_requests=counts, probes=(OTHER_ROUTE,))
+    is_slow = max(ends) > fault.end + healthy_wait(history) + SAMPLE_DELAY
     return replace(trial, is_slow=is_slow, with_other_route=judge(history, truth, both, failure).result)
 
 
@@ -78,7 +96,7 @@ def _read(series: list[Series], now: float) -> RequestSamples:
     return RequestSamples(found, errors, ambiguous=ambiguous)
 
 
-def _store(history: History, proxies: list[list[Scrape]]) -> list[Series]:
+def store(history: History, proxies: list[list[Scrape]]) -> list[Series]:
     """Return the series that the Service's selectors match."""
     series = []
     for number, scrapes in enumerate(proxies):

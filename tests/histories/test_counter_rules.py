@@ -5,7 +5,7 @@ import math
 import pytest
 
 from simian_army.counters import baseline, clumps, request_counts, scrapes
-from simian_army.counters.request_sources import PRESETS
+from simian_army.counters.presets import PRESETS
 from simian_army.counters.waiting import WaitLimits
 from simian_army.results.verdict import real_requests as user_requests
 from simian_army.results.verdict import retests

@@ -13,6 +13,8 @@ from tests.histories.truth import draw_smooth_history
 SOURCES = (
     ("balancer", HISTORIES),
     ("counters", HISTORIES),
+    pytest.param("two_sources", HISTORIES // 2, marks=pytest.mark.slow),
+    pytest.param("pushed_counts", HISTORIES // 2, marks=pytest.mark.slow),
     ("requests", HISTORIES),
     pytest.param("obscured", HISTORIES // 5, marks=pytest.mark.slow),
     pytest.param("expected_errors", HISTORIES // 5, marks=pytest.mark.slow),  # each has minutes of failing requests

@@ -67,6 +67,30 @@ def test_real_requests_decide_without_test_requests(counter, expected):
     assert labels(fault(user_requests=(counter,))) == [expected, expected]
 
 
+@pytest.mark.parametrize("limit", [{"counted_by": "server"}, {"misses_outages": True}])
+@pytest.mark.parametrize("gap", ["", "missing scrape", "vanished traffic", "no ready pod", "prometheus down"])
+def test_source_that_can_only_fail_neither_earns_nor_weakens_a_pass(limit, gap):
+    weak = counted(source="weak", gap=gap, **limit)
+    assert labels(fault(user_requests=(weak,)))[0] == UNMEASURED
+    assert labels(fault(user_requests=(weak,), probes=(route(),)))[0] == "passed"
+
+    facts = fault(user_requests=(weak, counted(source="haproxy")))
+    assert labels(facts)[0] == "passed"
+    assert "prove nothing" not in explain_outcome(judged(facts)).users
+
+
+def test_any_source_fails_a_run():
+    envoy = counted(source="envoy-gateway", misses_outages=True, errors=200)
+    facts = fault(user_requests=(counted(source="haproxy"), envoy))
+    assert labels(facts)[0] == "failed"
+    assert "envoy-gateway" in explain_outcome(judged(facts)).users
+
+
+def test_request_that_two_sources_count_is_reported_once():
+    facts = fault(user_requests=(counted(source="istio"), counted(source="istio-waypoint")))
+    assert "None of 1,200 real requests" in explain_outcome(judged(facts)).users
+
+
 def test_ambiguous_statuses_outweigh_another_service():
     grpc = replace(counted(is_ambiguous=True), service="web-grpc")
     facts = fault(user_requests=(counted(), grpc))
@@ -294,6 +318,7 @@ def test_lost_requests_come_with_their_duration_and_the_values_that_applied():
 OUTAGE = {"user_requests": (counted(MAILER, errors=200),)}
 SERVER_ERRORS = {"user_requests": (counted(MAILER, "server", errors=200),)}
 FEW_ERRORS = {"user_requests": (counted(MAILER, errors=15, fewest_to_fail=20),)}
+HAPROXY_ERRORS = {"user_requests": (counted(MAILER, errors=200, source="haproxy"),)}
 STALL = {"progress": (STALLED,)}
 
 
@@ -309,6 +334,10 @@ STALL = {"progress": (STALLED,)}
         ({"user_requests": (counted(MAILER, errors=200, fewest_to_fail=20),)}, FEW_ERRORS, "not passed"),
         pytest.param(OUTAGE, FEW_ERRORS, "closed", id="failure from an earlier release"),
         (SERVER_ERRORS, {"user_requests": (counted(MAILER, "server"),)}, "closed"),
+        (HAPROXY_ERRORS, {"user_requests": (counted(MAILER, source="haproxy"),)}, "closed"),
+        (HAPROXY_ERRORS, {"user_requests": (counted(MAILER, source="traefik"),)}, "not measured"),
+        (OUTAGE, {"user_requests": (counted(MAILER, source="traefik"),)}, "closed"),
+        (OUTAGE, {"user_requests": (counted(MAILER, "client", source="istio"),)}, "not measured"),
         (STALL, {"progress": (worker(MAILER),)}, "closed"),
         (STALL, {"progress": (worker(MAILER, gap="idle"),), "probes": (route(MAILER),)}, "not measured"),
         (STALL, {"progress": (worker(MAILER, metric="heartbeats_total"),)}, "not measured"),

@@ -4,6 +4,7 @@ from __future__ import annotations
 
 from tools.docs import (
     configuration,
+    counters,
     faults,
     guards,
     install,
@@ -21,6 +22,7 @@ def main() -> None:
     pages = {
         configuration.PAGE: configuration.part,
         configuration.RULES_PAGE: configuration.part,
+        counters.PAGE: counters.part,
         faults.PAGE: faults.part,
         guards.PAGE: guards.part,
         install.PAGE: install.part,

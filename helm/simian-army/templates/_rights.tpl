@@ -99,6 +99,10 @@ compares with the program's own). Each is a key "scope|group|resource|name|verb"
 {{- $_ := set $conditions "limits" (and $configured.limits (dig "safety" "quorum" "hpa" true $config)) -}}
 {{- $_ := set $conditions "webhooks" (and (dig "safety" "protect_webhooks" true $config) (gt (len $configured.names) 0)) -}}
 {{- $_ := set $conditions "callers" (gt (len $configured.names) 0) -}}
+{{- $counters := default dict $config.counters -}}
+{{- $discoversRoutes := and $counters (not $counters.requests) (or (not $counters.preset) (contains "envoy-gateway" (toJson $counters.preset))) -}}
+{{- $selectsRoutes := regexMatch "[$][{]?route" (toJson (pick $counters "requests" "errors" "unrouted")) -}}
+{{- $_ := set $conditions "routes" (and $conditions.callers (or $discoversRoutes $selectsRoutes)) -}}
 {{- $_ := set $conditions "causes" $conditions.callers -}}
 {{- $_ := set $conditions "endpoints" (or $conditions.callers $conditions.served) -}}
 {{- $_ := set $conditions "configMaps" (and $conditions.callers (dig "platforms" "kubernetes" "search_configmaps" false $config)) -}}

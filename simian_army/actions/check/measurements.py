@@ -3,20 +3,21 @@
 from __future__ import annotations
 
 from collections import defaultdict
-from collections.abc import Collection, Iterator, Mapping, Sequence
+from collections.abc import Iterator, Mapping, Sequence
 from functools import partial
 
 from msgspec import Struct, field
 
+from simian_army.actions.check.counters import check_sources
 from simian_army.app.fleet import Fleet
-from simian_army.app.real_work import Counters, KnownSeries, needs_ingresses
+from simian_army.app.real_work import Counters, KnownSeries
 from simian_army.core.model.entities import ASKED, NOTE, Evidence, Fault, Json, Selector
 from simian_army.core.model.measure_options import MeasureOptions
 from simian_army.core.model.reasons import Code, Reason
 from simian_army.core.plugins.discovery import runs_tests
 from simian_army.core.util.errors import SimianError
 from simian_army.core.util.printed_commands import simian
-from simian_army.core.util.text import counted, join_first, quoted
+from simian_army.core.util.text import counted, join_first
 from simian_army.engine.check import allows_fault
 from simian_army.measuring.annotation_problems import find_ignored_keys, find_invalid_dependencies
 from simian_army.measuring.owner_limits import DEFAULT_TIMEOUT, TIMEOUT, TOLERANCE, limits_of_workload
@@ -37,7 +38,7 @@ from simian_army.platforms.kubernetes.service_address import (
     is_path,
 )
 from simian_army.results.base.phrases import short_names
-from simian_army.results.verdict.real_work_notes import NO_INGRESSES, SEVERAL_CLUSTERS
+from simian_army.results.verdict.real_work_notes import NO_INGRESSES
 from simian_army.safety.probes.callers import routes_of
 from simian_army.safety.probes.traffic import reachable
 from simian_army.safety.protected import protection
@@ -46,6 +47,11 @@ MOST_LINES = 20
 """With more opted-in workloads, those that are measured alike share a line."""
 
 NAMED = 3
+
+UNLISTED = {
+    "ingress": NO_INGRESSES,
+    "route": "requests that are counted by route may be missing; grant permission to list httproutes and grpcroutes",
+}
 
 
 class WorkloadMeasurement(Struct):
@@ -68,7 +74,7 @@ def check_measurements(fleet: Fleet, cluster: Kubernetes, *, lists_all: bool) ->
     """Yield a line for each opted-in workload, or a summary if there are many. No test requests are sent."""
     try:
         options = _find_opted_in(fleet, cluster)
-        by_name = read_counted_workloads(cluster, options, with_ingresses=needs_ingresses(fleet))
+        by_name = read_counted_workloads(cluster, options)
         workloads = [workload for _, workload in sorted(by_name.items())]
         namespaces = sorted({workload.namespace for workload in workloads})
         listed = run_in_parallel(partial(cluster.list_namespace, "service"), namespaces)
@@ -80,14 +86,13 @@ def check_measurements(fleet: Fleet, cluster: Kubernetes, *, lists_all: bool) ->
         workloads = []
 
     series: Mapping[str, KnownSeries] = {}
-    if fleet.context.loaded.settings.counters:
+    if section := fleet.context.loaded.settings.counters:
         try:
             counters = Counters.of(fleet)
             counters.check_server()
             series = counters.find_series(workloads)
             yield Evidence(holds=True, detail=f"counters: Prometheus at {counters.server.host} responds")
-            has_services = any(workload.services for workload in workloads)
-            yield from _check_selectors(series.values(), counts_requests=bool(counters.requests) and has_services)
+            yield from check_sources(workloads, series, counts_requests=section.counts_requests, lists_all=lists_all)
         except SimianError as error:
             yield Evidence(holds=False, detail=f"counters: cannot query Prometheus: {error}")
 
@@ -98,7 +103,6 @@ def check_measurements(fleet: Fleet, cluster: Kubernetes, *, lists_all: bool) ->
         _add_test_requests(measurement, cluster, workload.manifest, own, options[workload.name])
         if workload.services:
             _add_real_requests(measurement, fleet, series.get(workload.name))
-            measurement.gaps += [NO_INGRESSES] if workload.ingresses is None else []
         _add_progress(measurement, fleet, workload, series.get(workload.name))
         _add_limits(measurement, fleet, workload.manifest)
         measurement.questions += find_ignored_keys(workload.manifest, own, scopes[workload.namespace])
@@ -118,15 +122,6 @@ def _report(measurements: Sequence[WorkloadMeasurement], *, lists_all: bool) -> 
     if any(each.methods for each in measurements):
         detail = f"a workload counts as measured only after a run; `{simian('coverage')}` has the count"
         yield Evidence(holds=True, detail=detail, facts={NOTE: True})
-
-
-def _check_selectors(series: Collection[KnownSeries], *, counts_requests: bool) -> Iterator[Evidence]:
-    """Warn if the counters' selectors match several clusters, or nothing."""
-    if clusters := sorted({cluster for each in series for cluster in each.clusters}):
-        yield _question(["counters"], f"{SEVERAL_CLUSTERS}. It has {join_first(list(map(quoted, clusters)), NAMED)}")
-    elif counts_requests and not any(each.services for each in series):
-        advice = "check `preset`, `requests` and `matchers` against the labels in Prometheus"
-        yield _question(["counters"], f"the selectors match no series for any opted-in Service; {advice}")
 
 
 def _find_opted_in(fleet: Fleet, cluster: Kubernetes) -> dict[str, MeasureOptions]:
@@ -185,16 +180,25 @@ def _add_test_requests(
 def _add_real_requests(measurement: WorkloadMeasurement, fleet: Fleet, series: KnownSeries | None) -> None:
     """Add the requests to a workload's Services. ``series`` is None if no server could be queried."""
     section = fleet.context.loaded.settings.counters
-    if section is None or section.source is None:
-        measurement.gaps.append("real requests need a `preset` or selectors in `counters`")
-    elif series is None:
+    if section is None or not section.counts_requests:
+        measurement.gaps.append(
+            "real requests need `counters.prometheus`" if section is None else "`counters.preset` is `none`"
+        )
+        return
+    if series is None:
         measurement.gaps.append("Prometheus cannot be queried")
+        return
+
+    able = {name: [each.name for each in found if not each.can_only_fail] for name, found in series.services.items()}
+    if services := [f"{name} ({', '.join(sources)})" for name, sources in able.items() if sources]:
+        measurement.methods["real requests"] = f"to Service {', '.join(services)}"
     elif series.clusters:
         measurement.gaps.append("its series belong to several clusters")
     elif series.services:
-        measurement.methods["real requests"] = f"to Service {', '.join(series.services)}"
+        measurement.gaps.append("its counters can fail a run, but cannot earn a plain pass")
     else:
         measurement.gaps.append("Prometheus counts no requests to its Services")
+    measurement.gaps += [UNLISTED[placeholder] for placeholder in series.unlisted]
 
 
 def _add_progress(

@@ -9,6 +9,9 @@ from simian_army.core.util.values import Value
 CountedBy = Literal["proxy", "client", "server"]
 """The party that counts requests. A server never sees the connections that it refuses."""
 
+CUSTOM = "custom"
+"""The first word of a source's name if the configuration has its own selectors."""
+
 type RequestGap = Literal[
     "",
     "taken down",
@@ -42,6 +45,8 @@ class ErrorTimes(Value):
 class UserRequests(Value, omit_defaults=True):
     """The real requests to one of a ``workload``'s Services, from the last scrape before a fault until it was healthy.
 
+    - ``source``: the name of the counters, each of which is judged separately. Earlier releases stored none.
+    - ``misses_outages``: the source cannot see refusals or an empty Service.
     - ``seconds``: the length of that window.
     - ``usual_requests``: the requests that earlier windows of that length had on average.
     - ``expected_errors``: the errors that the earlier windows' share predicts for this one.
@@ -94,11 +99,18 @@ class UserRequests(Value, omit_defaults=True):
     is_recurring: bool = False
     later_errors: int = 0
     is_ambiguous: bool = False
+    source: str = ""
+    misses_outages: bool = False
+
+    @property
+    def can_only_fail(self) -> bool:
+        """True if the source cannot earn a plain pass, so that its gaps weaken none either."""
+        return self.misses_outages or self.counted_by == "server"
 
     @property
     def is_conclusive(self) -> bool:
         """True if these counters would have shown any outage, so that they can earn a plain pass."""
-        return not self.gap and not self.is_ambiguous and self.counted_by != "server"
+        return not self.gap and not self.is_ambiguous and not self.can_only_fail
 
     @property
     def is_still_failing(self) -> bool:

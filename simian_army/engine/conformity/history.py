@@ -31,7 +31,7 @@ from simian_army.results.base.sent_requests import RequestTotals, requests_to
 from simian_army.results.explain.outcomes import OUTCOMES, workload_results
 from simian_army.results.resilience.history import read_tests
 from simian_army.results.runs.failures import FailureLog, OpenFailure
-from simian_army.results.verdict.real_work import lossy_services, measured_services
+from simian_army.results.verdict.real_work import lossy_services, measured_services, without_duplicates
 
 DAY = timedelta(days=1)
 
@@ -133,8 +133,10 @@ def read_faults(
 def _with_real_requests(fault: PastFault, group: str, evidence: FaultEvidence) -> PastFault:
     """Count the real requests to a group, and the unusual errors that it or the fault's callers had."""
     clients = {group, *(workload.name for workload in evidence.workloads if workload.role == "caller")}
-    requests = sum(service.requests for service in measured_services(evidence) if service.workload == group)
-    lost = sum(service.errors for service in lossy_services(evidence) if service.workload in clients)
+    measured = without_duplicates(measured_services(evidence))
+    lossy = without_duplicates(lossy_services(evidence))
+    requests = sum(service.requests for service in measured if service.workload == group)
+    lost = sum(service.errors for service in lossy if service.workload in clients)
     return replace(fault, requests=requests, lost=lost)
 
 

@@ -22,6 +22,7 @@ from simian_army.core.events.payloads.results import OutcomeData
 from simian_army.core.evidence.real_work import UserRequests, WorkerProgress
 from simian_army.core.model.entities import Fault
 from simian_army.core.util.errors import LedgerError, SimianError
+from simian_army.core.util.grouping import group_by
 from simian_army.core.util.log import warn
 from simian_army.core.util.values import Value, replace
 from simian_army.counters.request_reader import HISTORY
@@ -84,8 +85,8 @@ class Plan(Value):
     callers: frozenset[str]
 
 
-type FindReadings = Callable[[Run, Fault, Collection[str], Collection[str] | None], Plan]
-"""Plans the readings for a fault, given the bystanders in its blast radius, and its callers if they are known."""
+type FindReadings = Callable[[Run, Fault, Collection[str], Collection[str] | None, float], Plan]
+"""Plans the readings for a fault, given its bystanders, its callers if they are known, and its Unix start time."""
 
 
 class CounterCollection(Struct):
@@ -174,7 +175,7 @@ class RealWorkWatch(Struct):
             return ""
         now = self.context.clock.now().timestamp()
         try:
-            readings = self.find_readings(run, fault, (), None).readings
+            readings = self.find_readings(run, fault, (), None, now).readings
             others = self._other_faults((run.id, fault.target.id), now) if readings else []
         except SimianError as error:
             warn("cannot read real requests before the fault", why=str(error))
@@ -187,8 +188,8 @@ class RealWorkWatch(Struct):
             reads.append(pool.submit(reading.find_outage, [period for period in excused if period.seconds > 0]))
         done, _ = wait(reads, FIRST_READS)
         pool.shutdown(wait=False, cancel_futures=True)
-        outages = [read.result() for read in reads if read in done]
-        return "; ".join(describe_counts([counted]) for counted in outages if counted)
+        outages = filter(None, (read.result() for read in reads if read in done))
+        return "; ".join(map(describe_counts, group_by(outages, lambda counted: counted.workload).values()))
 
     def poll(self, tracked: TrackedFault, signals: Signals) -> bool:
         """Wait until the scrapes that cover a fault have been read, or a signal cuts that wait short.
@@ -287,7 +288,7 @@ class RealWorkWatch(Struct):
 
         intended = IntentData.of(intent)
         bystanders = set(intended.undisturbed).difference(intended.left_running)  # those left running did not consent
-        plan = self.find_readings(ended.run, ended.fault, bystanders, self._callers_of(ended.key))
+        plan = self.find_readings(ended.run, ended.fault, bystanders, self._callers_of(ended.key), period.start)
         if not ended.went_as_planned:  # workers have no recovery to continue from
             plan = replace(plan, readings=[each for each in plan.readings if isinstance(each.subject, UserRequests)])
         collection.schedules = [

@@ -43,6 +43,8 @@ _WITHOUT = {
     "services": "workloads that call an affected Service are not monitored, and no test requests are sent",
     "configmaps": "clients of an affected Service are not monitored if they reference it only through a ConfigMap",
     "ingresses": "workloads that call an affected Service through its Ingress host are not found",
+    "httproutes": "Envoy Gateway's counters of real requests are not used",
+    "grpcroutes": "Envoy Gateway's counters of real requests are not used",
     "endpointslices": "only selectors show which pods serve a Service, and a Service without one has no known callers",
     "list events": "some causes of failures, and preemptions by replacement pods, are not detected",
     "get configmaps": "a rollback cannot check that the ConfigMaps required by the earlier revision still exist",

@@ -243,6 +243,8 @@ TABLE: tuple[PermissionRow, ...] = (
     PermissionRow(_AGENT, "around", "", ("services",), ("list",), when="callers"),
     PermissionRow(_AGENT, "near", "", ("configmaps",), ("list",), when="configMaps"),
     PermissionRow(_AGENT, "near", "networking.k8s.io", ("ingresses",), ("list",), when="callers"),
+    # to find the Services that Envoy Gateway's counters belong to; without it, they are not used
+    PermissionRow(_AGENT, "near", "gateway.networking.k8s.io", ("httproutes", "grpcroutes"), ("list",), when="routes"),
     # to name the cause of a failure; without it, only the status of pods is used
     PermissionRow(_AGENT, "around", "", ("events",), ("list",), when="causes"),
     # to find the pods behind a Service that its selector does not identify
@@ -411,6 +413,7 @@ def _applies(when: str, needs: PermissionNeeds) -> bool:
         "hpa": harmful and HPA in settings.floors,
         "webhooks": settings.webhooks and bool(needs.kinds),
         "callers": needs.callers and bool(needs.kinds),
+        "routes": needs.optional and settings.counts_routes and bool(needs.kinds),
         "causes": needs.optional and bool(needs.kinds),
         "endpoints": needs.optional and (bool(needs.kinds) or read["served"]),
         "configMaps": needs.callers and bool(settings.search_configmaps) and bool(needs.kinds),

@@ -100,6 +100,7 @@ class ClusterSettings(Value):
     - ``reports``: whether findings are written as PolicyReport objects.
     - ``summaries``: whether a summary is published in each namespace.
     - ``policies``: whether guards read the policy reports of other tools.
+    - ``counts_routes``: whether counters of real requests may name the Gateway API's routes.
     - ``game_days``: whether GameDay resources are read.
     - ``own``: the names of Simian Army's own objects.
     - ``owners``: the API group and resource name of each custom resource that owns workloads.
@@ -136,6 +137,7 @@ class ClusterSettings(Value):
     revisions: bool = False
     summaries: bool = False
     policies: bool = False
+    counts_routes: bool = False
     game_days: bool = False
     own: OwnNames = field(default_factory=OwnNames)
     owners: tuple[tuple[str, str], ...] = ()

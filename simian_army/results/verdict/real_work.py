@@ -2,10 +2,11 @@
 
 from __future__ import annotations
 
-from collections.abc import Container
+from collections.abc import Container, Iterable
 
 from simian_army.core.evidence.fault_evidence import FaultEvidence
 from simian_army.core.evidence.real_work import RequestGap, UserRequests, WorkerProgress
+from simian_army.core.util.grouping import group_by
 from simian_army.core.util.values import replace
 from simian_army.results.verdict.real_requests import is_covered, judge_requests
 
@@ -63,14 +64,14 @@ def measured_services(evidence: FaultEvidence) -> list[UserRequests]:
 
 def doubtful_workloads(evidence: FaultEvidence) -> set[str]:
     """Return the workloads that may have had an uncounted outage, which no other counter can rule out."""
-    return {each.workload for each in evidence.user_requests if each.gap in UNCOUNTED_OUTAGE or each.is_ambiguous}
+    return {each.workload for each in _able_to_pass(evidence) if each.gap in UNCOUNTED_OUTAGE or each.is_ambiguous}
 
 
 def interrupted_workloads(evidence: FaultEvidence) -> set[str]:
     """Return the workloads whose counters or routes usually measure them, but have a gap during the fault."""
     if evidence.has_unread_counters:
         return {workload.name for workload in evidence.workloads}
-    counters: list[UserRequests | WorkerProgress] = [*evidence.user_requests, *evidence.progress]
+    counters: list[UserRequests | WorkerProgress] = [*_able_to_pass(evidence), *evidence.progress]
     interrupted = {counter.workload for counter in counters if counter.gap in INTERRUPTIONS}
     return interrupted | {probe.workload for probe in evidence.probes if probe.has_gap}
 
@@ -99,7 +100,32 @@ def counter_name(counter: UserRequests | WorkerProgress) -> str:
         return f"{counter.metric} of {counter.workload}"
     if counter.is_from_balancer:
         return f"requests to {counter.workload} through {counter.service}"
-    return f"{counter.counted_by} counter of Service {counter.service}"
+    return f"{counter.source or counter.counted_by} counter of Service {counter.service}"
+
+
+def retested_names(counter: UserRequests | WorkerProgress) -> set[str]:
+    """Return the names of the counters that this one can retest. Any source retests an older failure of its kind."""
+    older = replace(counter, source="") if isinstance(counter, UserRequests) else counter
+    return {counter_name(counter), counter_name(older)}
+
+
+def without_duplicates(services: Iterable[UserRequests]) -> list[UserRequests]:
+    """Return each workload's counts from the source with the most errors, or else requests, so that they add up.
+
+    Several sources may count the same request.
+    """
+
+    def totals(counts: list[UserRequests]) -> tuple[int, int]:
+        return sum(each.errors for each in counts), sum(each.requests for each in counts)
+
+    distinct = list[UserRequests]()
+    for own in group_by(services, lambda service: service.workload).values():
+        distinct += max(group_by(own, lambda service: service.source).values(), key=totals)
+    return distinct
+
+
+def _able_to_pass(evidence: FaultEvidence) -> list[UserRequests]:
+    return [each for each in evidence.user_requests if not each.can_only_fail]
 
 
 def _allowance(evidence: FaultEvidence) -> float:

@@ -6,7 +6,7 @@ from collections import defaultdict
 from collections.abc import Iterator, Mapping, Sequence
 
 from simian_army.core.evidence.fault_evidence import FaultEvidence
-from simian_army.core.evidence.real_work import ProgressGap, RequestGap, UserRequests, WorkerProgress
+from simian_army.core.evidence.real_work import CUSTOM, ProgressGap, RequestGap, UserRequests, WorkerProgress
 from simian_army.core.util.text import counted
 from simian_army.results.base.phrases import duration_text, name_list
 from simian_army.results.verdict.real_work import (
@@ -17,10 +17,10 @@ from simian_army.results.verdict.real_work import (
     lossy_services,
     measured_services,
     measured_workloads,
+    without_duplicates,
 )
 
 _GAPS: Mapping[RequestGap | ProgressGap, str] = {
-    "": "only the server counted them, and it cannot see refused connections",
     "prometheus down": "Prometheus could not be queried",
     "no series": "Prometheus has no matching series",
     "earlier fault": "their errors may belong to an earlier fault, which ended after the last scrape before this one",
@@ -65,16 +65,17 @@ def describe_real_work(faults: Sequence[FaultEvidence]) -> Iterator[str]:
 def describe_request_gaps(faults: Sequence[FaultEvidence]) -> Iterator[str]:
     """Yield why the real requests of workloads without unusual errors prove nothing."""
     harmed = {service.workload for service in _unusual_counts(faults)}
-    workloads = defaultdict[str, list[str]](list)
+    by_reason = defaultdict[str, list[UserRequests]](list)
     for fault in faults:
         for service in _unproven_services(fault):
             if service.workload not in harmed:
-                workloads[_describe_gap(service)].append(service.workload)
-    for reason, names in workloads.items():
+                by_reason[_describe_request_gap(service)].append(service)
+    for reason, services in by_reason.items():
+        names = name_list(service.workload for service in services)
         if reason == "taken down":
-            yield f"The fault is meant to disrupt {name_list(names)}, so real requests count only at the callers."
+            yield f"The fault is meant to disrupt {names}, so real requests count only at the callers."
         else:
-            yield f"The real requests to {name_list(names)} prove nothing: {reason}."
+            yield f"The real requests to {names}{_attribution(services, end=',')} prove nothing: {reason}."
     if any(service.lacks_ingresses for fault in faults for service in fault.user_requests):
         yield f"The Ingresses could not be listed, so {NO_INGRESSES}."
 
@@ -86,18 +87,18 @@ def describe_errors(services: Sequence[UserRequests]) -> Iterator[str]:
 
 
 def describe_counts(services: Sequence[UserRequests]) -> str:
-    """Return how many of these Services' requests failed, and how many usually do."""
-    errors = sum(service.errors for service in services)
-    requests = sum(service.requests for service in services)
-    counts = f"of {requests:,} real requests to {name_list(service.workload for service in services)} failed"
-    if not errors:
-        return f"None {counts}"
-    if any(service.gap == "no baseline" for service in services):
-        return f"{errors:,} {counts}"
-    fewest = sum(service.usual_errors[0] for service in services)
-    most = sum(service.usual_errors[1] for service in services)
-    usual = f"{fewest:,} to {most:,}" if fewest < most else f"{most:,}" if most else "none"
-    return f"{errors:,} {counts} (usually {usual})"
+    """Return how many of these Services' requests failed, how many usually do, and which sources counted them."""
+    distinct = without_duplicates(services)
+    errors = sum(service.errors for service in distinct)
+    requests = sum(service.requests for service in distinct)
+    amount = f"{errors:,}" if errors else "None"
+    text = f"{amount} of {requests:,} real requests to {name_list(service.workload for service in services)} failed"
+    if errors and all(service.gap != "no baseline" for service in distinct):
+        fewest = sum(service.usual_errors[0] for service in distinct)
+        most = sum(service.usual_errors[1] for service in distinct)
+        usual = f"{fewest:,} to {most:,}" if fewest < most else f"{most:,}" if most else "none"
+        text += f" (usually {usual})"
+    return text + _attribution(services)
 
 
 def describe_doubt(service: UserRequests) -> str:
@@ -136,16 +137,34 @@ def annotation_notes(evidence: FaultEvidence) -> Iterator[str]:
         yield f"{name_list([workload])} was judged with its own {' and '.join(applied)}."
 
 
+def _attribution(services: Sequence[UserRequests], end: str = "") -> str:
+    """Return a clause that names the sources; empty for a load balancer, or for the configuration's own selectors."""
+    names = [service.source for service in services if service.source and not service.source.startswith(CUSTOM)]
+    return f", as counted by {name_list(names)}{end}" if names else ""
+
+
 def _describe_gap(counter: UserRequests | WorkerProgress) -> str:
-    if isinstance(counter, UserRequests) and counter.is_from_balancer:
-        if counter.shared_errors:
-            return f"the load balancer counted {counter.shared_errors:,} errors that may be another workload's"
-        if counter.has_other_members:
-            return "the target group also has other members"
-        return _BALANCER_GAPS.get(counter.gap) or _GAPS[counter.gap]
-    if isinstance(counter, UserRequests) and counter.is_ambiguous and not counter.gap:
-        return "many have gRPC status 2 (UNKNOWN), which Traefik records for both successes and errors"
     return SEVERAL_CLUSTERS if counter.spans_clusters else _GAPS.get(counter.gap, counter.gap)
+
+
+def _describe_request_gap(service: UserRequests) -> str:
+    if service.is_from_balancer:
+        return _describe_balancer_gap(service)
+    if service.counted_by == "server" and service.seconds:
+        return "only the server counted them, and it cannot see refused connections"
+    if service.misses_outages and service.seconds:
+        return "those counters can miss refused connections, or a Service without endpoints"
+    if service.is_ambiguous and not service.gap:
+        return "many have gRPC status 2 (UNKNOWN), which Traefik records for both successes and errors"
+    return _describe_gap(service)
+
+
+def _describe_balancer_gap(service: UserRequests) -> str:
+    if service.shared_errors:
+        return f"the load balancer counted {service.shared_errors:,} errors that may be another workload's"
+    if service.has_other_members:
+        return "the target group also has other members"
+    return _BALANCER_GAPS.get(service.gap) or _describe_gap(service)
 
 
 def _unusual_counts(faults: Sequence[FaultEvidence]) -> list[UserRequests]:
@@ -159,7 +178,7 @@ def _unusual_counts(faults: Sequence[FaultEvidence]) -> list[UserRequests]:
 
 def _worst_counts(services: Sequence[UserRequests]) -> list[UserRequests]:
     by_errors = sorted(services, key=lambda service: service.errors)
-    return list({(service.workload, service.service): service for service in by_errors}.values())
+    return list({(each.workload, each.service, each.source): each for each in by_errors}.values())
 
 
 def _unproven_services(fault: FaultEvidence) -> Iterator[UserRequests]:
@@ -168,7 +187,10 @@ def _unproven_services(fault: FaultEvidence) -> Iterator[UserRequests]:
     # An internal Service never has a series in an ingress controller, so that is news only if there is no other.
     has_series = any(service.gap not in ("no series", "taken down") for service in fault.user_requests)
     has_other_evidence = bool(measured) or has_series
+    could_pass = {each.workload for each in fault.user_requests if each.seconds and not each.can_only_fail}
     for service in fault.user_requests:
+        if service.can_only_fail and service.workload in measured | could_pass and not service.spans_clusters:
+            continue
         if service.gap == "no series" and has_other_evidence and not service.spans_clusters:
             continue
         is_relevant = service.workload not in measured or service.gap in INTERRUPTIONS or service.spans_clusters

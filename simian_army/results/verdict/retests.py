@@ -20,7 +20,7 @@ from simian_army.core.model.measure_options import REQUEST_TIMEOUT
 from simian_army.core.model.params import Order, declared_params, show
 from simian_army.core.util.text import counted, span
 from simian_army.core.util.values import Value
-from simian_army.results.verdict.real_work import counter_name, covered_services, lossy_services
+from simian_army.results.verdict.real_work import covered_services, lossy_services, retested_names
 
 
 class FaultExperiment(Value):
@@ -123,7 +123,8 @@ def _find_unmeasured_route(failure: EarlierFailure, evidence: FaultEvidence) -> 
     requested = {probe.name for probe in evidence.probes if probe.requests} & measured
     missing = [*sorted(set(failure.routes) - requested), *sorted(set(failure.probes) - measured)]
     counters: list[UserRequests | WorkerProgress] = [*evidence.user_requests, *evidence.progress]
-    missing += sorted(set(failure.counters) - {counter_name(counter) for counter in counters if not counter.gap})
+    complete = {name for counter in counters if not counter.gap for name in retested_names(counter)}
+    missing += sorted(set(failure.counters) - complete)
     return missing[0] if missing else ""
 
 
@@ -165,7 +166,8 @@ def _describe_raised(failure: EarlierFailure, evidence: FaultEvidence) -> str:
 
 def _find_lossy_counter(failure: EarlierFailure, evidence: FaultEvidence) -> str:
     """Return a counter that failed then, and now has unusual errors beyond an allowance or a tolerance."""
-    lossy = [counter_name(each) for each in lossy_services(evidence) if each not in covered_services(evidence)]
+    uncovered = [each for each in lossy_services(evidence) if each not in covered_services(evidence)]
+    lossy = [name for each in uncovered for name in sorted(retested_names(each))]
     return next((name for name in lossy if name in failure.counters and name in failure.strict_counters), "")
 
 

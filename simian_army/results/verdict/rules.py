@@ -31,6 +31,7 @@ from simian_army.core.evidence.pass_criteria import Sign
 from simian_army.core.evidence.restart_problems import LastChange, RestartProblem, Symptom
 from simian_army.core.evidence.retests import Retest
 from simian_army.core.model.reasons import NO_REASON, Code, Reason
+from simian_army.core.util.grouping import group_by
 from simian_army.core.util.text import join_first
 from simian_army.core.util.values import Value, replace
 from simian_army.results.verdict.known_use import has_known_callers, is_measured, unmeasured_callers, unproven_routes
@@ -262,9 +263,10 @@ def _is_restart_harm(problem: RestartProblem) -> bool:
 
 def user_errors(evidence: FaultEvidence) -> Iterator[Failure]:
     """Prometheus or a load balancer counted clearly too many failed requests from real users."""
-    for service in failing_services(evidence):
-        reason = Reason(Code.STEADY_STATE_BROKEN, describe_counts([service]))
-        yield replace(_failure_of(service.workload, reason, service.harm_began), is_of_requests=True)
+    for sources in group_by(failing_services(evidence), lambda each: (each.workload, each.service)).values():
+        reason = Reason(Code.STEADY_STATE_BROKEN, describe_counts(sources))
+        began = min(filter(None, (each.harm_began for each in sources)), default=None)
+        yield replace(_failure_of(sources[0].workload, reason, began), is_of_requests=True)
 
 
 def stalled_worker(evidence: FaultEvidence) -> Iterator[Failure]:

@@ -36,6 +36,8 @@ def prometheus(request):
     """Respond with one series to every query about the workload `web`."""
     (query,) = parse_qs(request.content.decode())["query"]
     series = [{"metric": {}, "values": [[1, "1"]]}] if "web" in query else []
+    if request.path.endswith("query_range"):  # the discovery
+        series = [{"metric": {"simian_source": "traefik", "service": "shop-web-80@kubernetes"}}]
     return Reply(200, {"status": "success", "data": {"result": series}})
 
 

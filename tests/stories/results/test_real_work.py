@@ -12,7 +12,7 @@ import pytest
 from simian_army.actions.inject import preview_fault
 from simian_army.agent.fault_request import FaultRequest
 from simian_army.app.context import open_context, read_config
-from simian_army.app.real_work import Counters, KnownSeries
+from simian_army.app.real_work import Counters
 from simian_army.core.events.event import Phase
 from simian_army.core.events.payloads.faults import EffectData
 from simian_army.core.events.payloads.results import OutcomeData
@@ -147,6 +147,7 @@ def prometheus(shop, monkeypatch):
 
 def configure(shop, prometheus, *, counts_requests=True, timeout="5s", settings="", monkeys=MONKEYS, more="", **others):
     source = f", counted_by: proxy, {REQUESTS}" if counts_requests else ""
+    settings = settings or ("" if counts_requests else ", preset: none")
     settings += f", proxy_timeout: {prometheus.proxy_timeout}"
     shop.configure(
         *monkeys,
@@ -587,7 +588,7 @@ def test_write_off_closes_the_failure_of_a_counter(shop, prometheus):
         run, injected = inject(app)
         prometheus.outages.append(("front", injected))
         verdict_of(app, run)
-        words = "analyse", run, "--write-off", "proxy counter of Service front", "--reason", "retired"
+        words = "analyse", run, "--write-off", "custom proxy counter of Service front", "--reason", "retired"
         done = run_simian(*words, cwd=shop.folder)
         assert done.returncode == DONE, done
         assert not list(FailureLog.of(app.context.ledger, events(app, Phase.JUDGED)))
@@ -761,10 +762,10 @@ def test_series_are_found_before_any_fault(shop, prometheus):
     with shop.app() as app:
         workloads = read_counted_workloads(app.platforms["kubernetes"], [API, FRONT, MAILER])
         found = Counters.of(app).find_series(list(workloads.values()))
-    assert found == {
-        API: KnownSeries(("api",), has_progress=False),
-        FRONT: KnownSeries(("front",), has_progress=False),
-        MAILER: KnownSeries((), has_progress=True),
+    assert {name: (list(series.services), series.has_progress) for name, series in found.items()} == {
+        API: (["api"], False),
+        FRONT: (["front"], False),
+        MAILER: ([], True),
     }
     assert not any("sum(" in query for query in prometheus.queries)
 
