@@ -123,6 +123,14 @@ class BudgetGuard(Value):
                 if len(expiries) >= rate.limit:
                     yield SpentRate(monkey, name, rate.limit, expiries[-rate.limit] if rate.limit else None)
 
+    def is_last_fault(self, monkey: str, recent: Sequence[Attempt], now: datetime) -> bool:
+        """Return True if an hourly or daily limit has room for exactly one more of a monkey's faults."""
+        for owner, limits, spent in self._budgets(recent):
+            rooms = (rate.limit - len(_expiries(rate, spent, now)) for rate in limits.rates().values())
+            if owner in ("", monkey) and 1 in rooms:
+                return True
+        return False
+
     def _budgets(self, recent: Sequence[Attempt]) -> Iterator[tuple[str, Limits, list[Attempt]]]:
         """Yield each budget's monkey (empty for the fleet), its limits and the faults that count against them."""
         spent = _spent(recent)
@@ -302,6 +310,8 @@ class BudgetCounter(Value):
             return
         for name, rate in limits.rates().items():
             yield self._count_begun(name, rate)
+        if self.scene.is_retest and limits.per_day and limits.per_day.limit:
+            yield self._count_retests(limits.per_day)
 
     def _count_places(self) -> Iterator[Count]:
         limits = self.limits
@@ -365,6 +375,14 @@ class BudgetCounter(Value):
         text = f"{counted(begun, 'fault')} started in the last {period}, and the limit is {rate.limit}"
         fix = f"wait, or raise {name}" if rate.limit else f"raise {name}: a limit of 0 allows no faults"
         return self._result(name, text, room=begun < rate.limit, fix=fix, final=True)
+
+    def _count_retests(self, rate: Rate) -> Count:
+        """Limit the owners' retests to half of ``per_day``, which leaves the other half to the random faults."""
+        limit = ceil(rate.limit / 2)
+        expiries = _expiries(rate, [attempt for attempt in self.spent if attempt.is_retest], self.scene.now)
+        started = counted(len(expiries), "fault")
+        text = f"retests started {started} in the last {span(rate.period)}, and their share of the limit is {limit}"
+        return self._result("per_day", text, room=len(expiries) < limit, fix="wait, or raise per_day", final=True)
 
     def _count_namespace(self, limit: int) -> Count:
         target = self.scene.fault.target

@@ -188,15 +188,17 @@ def add_jitter(moment: datetime, next_moment: datetime, schedule: _HasJitter, zo
 
     max_delay = min(schedule.jitter, next_moment - moment)
     if schedule.between:
-        day = moment.astimezone(zone).date()
-        window_end = to_utc(day, schedule.between.end, zone)
-        ends_today = window_end > moment
-        if not ends_today:  # the window spans midnight
-            window_end = to_utc(day + DAY, schedule.between.end, zone)
-        max_delay = min(max_delay, window_end - moment)
+        max_delay = min(max_delay, end_of_window(schedule.between, moment, zone) - moment)
 
     max_seconds = max(0.0, max_delay.total_seconds())
     return moment + timedelta(seconds=int(rng.random() * max_seconds))
+
+
+def end_of_window(window: DailyWindow, moment: datetime, zone: ZoneInfo) -> datetime:
+    """Return the end of the daily window that contains ``moment``. It is tomorrow if the window spans midnight."""
+    day = moment.astimezone(zone).date()
+    today = to_utc(day, window.end, zone)
+    return today if today > moment else to_utc(day + DAY, window.end, zone)
 
 
 def _is_in_window(moment: datetime, zone: ZoneInfo, window: DailyWindow | None) -> bool:

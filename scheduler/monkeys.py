@@ -4,6 +4,7 @@ from __future__ import annotations
 
 from collections.abc import Iterator, Mapping, Sequence
 from datetime import datetime, timedelta
+from itertools import islice
 from zoneinfo import ZoneInfo
 
 from simian_army.core.fault_options import FaultKinds
@@ -14,13 +15,16 @@ from simian_army.core.util.printed_commands import simian
 from simian_army.core.util.text import suggest
 from simian_army.core.util.values import Value
 from simian_army.scheduler.calendars.blackout_windows import BlackoutWindow, free_from_all
-from simian_army.scheduler.fire_times import RolloutSchedule, Schedule, upcoming
+from simian_army.scheduler.fire_times import RolloutSchedule, Schedule, end_of_window, upcoming
 
 BLACKOUTS = 100
 """The maximum number of consecutive blackouts to skip when searching for the next run.
 
 Without a limit, the search would never end for a schedule whose runs all fall within blackouts.
 """
+
+LONGEST_SERIES = timedelta(hours=1)
+"""How long after a scheduled run its retests may start. Owners expect faults near the times in the schedule."""
 
 
 class Monkeys(Value):
@@ -68,6 +72,13 @@ class Monkeys(Value):
     def upcoming(self, name: str, after: datetime) -> Iterator[datetime]:
         """Yield the times at which a monkey runs."""
         return upcoming(self.schedules[name], after, self.zone, seed_of(self.seed, name))
+
+    def retests_until(self, name: str, at: datetime) -> datetime:
+        """Return the time from which no more retests may follow a monkey's run at ``at``."""
+        ends = [at + LONGEST_SERIES, *islice(self.upcoming(name, at), 1)]
+        if window := getattr(self.schedules[name], "between", None):
+            ends.append(end_of_window(window, at, self.zone))
+        return min(ends)
 
 
 def expect_no_fault(name: str, kinds: FaultKinds) -> None:

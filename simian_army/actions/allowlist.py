@@ -11,7 +11,7 @@ from simian_army.core.model.restricted_operators import for_administrators
 _RUN = ("reason", "waive", "dry_run", "report", "fail_on", "verbose", "as_json")
 
 ALLOWED: Mapping[str, tuple[str, ...]] = {
-    "analyse": ("run", "target", "cause", "file", "template", "done", "reason", "as_json"),
+    "analyse": ("run", "target", "cause", "file", "template", "done", "route", "reason", "as_json"),
     "approve": ("run", "reason"),
     "audit": ("run", "monkey", "target", "namespace", "phase", "since", "last", "as_json"),
     "audit verify": ("hashes", "as_json"),

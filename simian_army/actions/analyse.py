@@ -3,20 +3,34 @@
 from __future__ import annotations
 
 from collections.abc import Callable, Sequence
-from contextlib import AbstractContextManager, nullcontext
+from contextlib import AbstractContextManager, ExitStack, nullcontext
 
 from simian_army.actions.recovered_faults import close_recovered_faults
+from simian_army.agent.deleted_workloads import is_deleted
+from simian_army.app.cluster import kubernetes_of
 from simian_army.app.context import Context
+from simian_army.app.failing_workloads import read_failing
 from simian_army.app.notices import sending_notices
+from simian_army.app.platforms import connect
 from simian_army.core.events.attempts import Attempt
 from simian_army.core.events.event import AuditEvent, Phase, Run
 from simian_army.core.events.payloads.findings import WriteOffData
 from simian_army.core.events.payloads.results import AnalysisData, CauseRow
+from simian_army.core.model.owner_retests import PLACEHOLDER
 from simian_army.core.plugins.protocols import FIXED
-from simian_army.core.util.errors import SimianError, UsageError
+from simian_army.core.util.errors import PlatformError, SimianError, UsageError
 from simian_army.core.util.printed_commands import simian
-from simian_army.results.fleet.analyses import analysis_event, unblock_closed, without_outcome
-from simian_army.results.runs.failures import WRITTEN_OFF, FailureLog, failures_in, find_workload
+from simian_army.results.base.phrases import short_names
+from simian_army.results.explain.owner_annotations import can_be_annotated
+from simian_army.results.fleet.analyses import analysis_events, unblock_closed, without_outcome, write_off_events
+from simian_army.results.runs.failures import (
+    WRITTEN_OFF,
+    FailureLog,
+    failures_in,
+    find_workload,
+    read_open_failures,
+    retest_command,
+)
 
 
 def record_analysis(
@@ -27,10 +41,13 @@ def record_analysis(
     ``note`` is called with a warning if a notification cannot be sent.
 
     Raises:
+        UsageError: a cause is the placeholder from a printed command.
         LedgerError: the ledger could not be read or written, so the analysis was not recorded.
     """
+    if any(cause.why.strip() == PLACEHOLDER for cause in causes):
+        raise UsageError(f"{PLACEHOLDER} is only a placeholder, so nothing was recorded; replace it with the cause")
     data = AnalysisData(author=context.event_factory.actor, causes=causes, workload=workload)
-    analysis = analysis_event(context.ledger, context.event_factory, run, data)
+    (analysis,) = analysis_events(context.ledger, context.event_factory, [(run, data)])
     with _notifying(context, Phase.ANALYSED, note):
         (event,) = context.ledger.append(analysis)
     close_recovered_faults(context)
@@ -65,7 +82,10 @@ def write_off(context: Context, run: Run, route: str, reason: str, note: Callabl
             is_all = failed == {route} and not (required.had_pod_failure or required.was_late)
             closed.setdefault(failure.fault, []).extend([failure.workload] if is_all else [])
     if not routes:
-        raise UsageError(f"run {run.id} has no failed route to write off; see `{simian('report {}', run.id)}`")
+        raise UsageError(
+            f"run {run.id} has no failed route to write off, and no failed workload named {route!r}; "
+            f"see `{simian('report {}', run.id)}`"
+        )
     if not closed:
         raise UsageError(
             f"run {run.id} has no failed route {route!r}; choose from: {', '.join(map(repr, sorted(routes)))}"
@@ -85,6 +105,59 @@ def write_off(context: Context, run: Run, route: str, reason: str, note: Callabl
         stored = ledger.append(*events)
     unblock_closed(ledger, context.event_factory, [run.id])
     return stored
+
+
+def find_failed_workload(context: Context, run: Run, name: str) -> str:
+    """Return the workload that ``name`` identifies among those that failed in a run; empty if there is none."""
+    failed = {workload for _, workload in failures_in(context.ledger.query(run=run.id, phase=Phase.JUDGED))}
+    is_named = any(name in (workload, short_names(workload)) for workload in failed)
+    return find_workload(name, failed, run.id) if is_named else ""
+
+
+def write_off_workload(
+    context: Context, run: Run, workload: str, reason: str, note: Callable[[str], None]
+) -> Sequence[AuditEvent]:
+    """Close all failures of a workload that has been deleted, lift its blocks, and return the events.
+
+    Raises:
+        UsageError: the workload still exists, or has nothing to write off.
+        PlatformError: its deletion cannot be confirmed.
+        LedgerError: the ledger could not be read or written.
+    """
+    ledger = context.ledger
+    factory = context.event_factory
+    still_open = read_open_failures(ledger, context.loaded.settings.platforms.cluster_uid, embedded=factory.embedded)
+    events = write_off_events(ledger, factory, still_open, workload, factory.actor, reason)
+    if not events:
+        raise UsageError(f"{workload} has no failure that is open or blocks it, so there is nothing to write off")
+    if not was_deleted(context, run.id, workload):
+        retest = retest_command(run.id, short_names(workload))
+        raise UsageError(f"{workload} still exists, so it cannot be written off; fix it, and run `{retest}`")
+    with _notifying(context, FIXED, note):
+        stored = ledger.append(*events)
+    close_recovered_faults(context)
+    return stored
+
+
+def was_deleted(context: Context, run: str, workload: str) -> bool:
+    """Return True if a workload that failed in a run no longer exists.
+
+    Raises:
+        PlatformError: the workload cannot be read, or the cluster is not the configured one.
+    """
+    if not can_be_annotated(workload):  # as on AWS
+        failing = read_failing(context)
+        if failing.error:
+            raise PlatformError(failing.error)
+        return any(row.is_deleted for row in failing.rows if row.failure.workload == workload)
+    with ExitStack() as closing:
+        try:
+            cluster = kubernetes_of(connect(context.loaded, context.clock, closing).platforms)
+            if cluster is None:
+                raise PlatformError("no cluster is configured")  # noqa: TRY301 - it gets the same introduction
+            return is_deleted(cluster, context.loaded.settings.platforms.cluster_uid, context.ledger, workload, run)
+        except PlatformError as error:
+            raise PlatformError(f"cannot confirm that {workload} was deleted: {error}") from error
 
 
 def blocking_faults(context: Context) -> list[Attempt]:

@@ -27,6 +27,7 @@ from simian_army.agent.ledger_keeper import LedgerKeeper
 from simian_army.agent.once_options import for_one_fault, with_shorter_hold
 from simian_army.agent.request_handler import POLL_INTERVAL, RequestHandler, RequestReader
 from simian_army.agent.resilience import monkey_for_test
+from simian_army.agent.retest_series import RetestSeries, can_retest
 from simian_army.agent.search_ahead import SearchAhead
 from simian_army.core.events.event import AuditEvent, HeldFault, Phase, Run
 from simian_army.core.events.payloads.base import EventData
@@ -55,8 +56,11 @@ RETRY_AFTER = 1.0
 ROLLOUTS_INTERVAL = 10.0
 """Seconds between checks for workloads whose rollout has completed."""
 
-FAILURES_INTERVAL = 15.0
+FAILURES_INTERVAL = 20.0
 """Seconds between reads of the failed workloads' annotations. Their owners are promised a response within a minute."""
+
+RETESTS_INTERVAL = 1.0
+"""Seconds between checks for the verdict that a requested retest is waiting for."""
 
 ATTENDANCE_INTERVAL = 0.5
 """Seconds between checks that the sender of each injected fault is still there."""
@@ -106,6 +110,7 @@ class Agent(Struct):
     - ``settings``: the settings that must match between the CLI and this agent before the CLI can request a run.
     - ``search_ahead``: prefetches the candidate targets for upcoming runs.
     - ``failures``: records the owners' annotations, and reads the retests that they request.
+    - ``retests``: runs those retests after each scheduled run.
     - ``feature_tasks``: the background work of the features that are in use.
     - ``audience``: the recipients of notifications.
     - ``on_scheduled_run``: called with the ID of each scheduled run, once it has started all of its faults.
@@ -131,6 +136,7 @@ class Agent(Struct):
     settings: ComparedSettings
     search_ahead: SearchAhead
     failures: FailureWatcher
+    retests: RetestSeries
     make_rollout_watcher: Callable[[Agent], PeriodicWork] | None = None
     make_announcer: Callable[[Agent], PeriodicWork] | None = None
     feature_tasks: Sequence[LeaderTask] = ()
@@ -233,6 +239,7 @@ class Agent(Struct):
             PeriodicTask(self.make_approval_watcher(), clock, APPROVALS_INTERVAL, GRACE),
             PeriodicTask(AttendedRuns(self.engine, self.is_attended), clock, ATTENDANCE_INTERVAL),
             PeriodicTask(self.failures, clock, FAILURES_INTERVAL),
+            PeriodicTask(self.retests, clock, RETESTS_INTERVAL, GRACE),
         ]
         if self.make_rollout_watcher:
             tasks.append(PeriodicTask(self.make_rollout_watcher(self), clock, ROLLOUTS_INTERVAL, GRACE))
@@ -251,6 +258,7 @@ class Agent(Struct):
                 self.ledger_keeper.take_over()
                 self.recovery.recover()
                 end_abandoned_steps(self.engine)
+                self.retests.resume()
                 requests.answer_earlier(leader_since)
             except LedgerError as error:
                 if not logged:
@@ -271,7 +279,7 @@ class Agent(Struct):
     def fire(self, name: str, at: datetime, group: str = "") -> None:
         """Run a monkey for its scheduled time ``at``, unless the fleet is halted.
 
-        If ``group`` is given, the monkey targets only that workload. A requested retest may replace its random choice.
+        If ``group`` is given, the monkey targets only that workload. Otherwise, the waiting retests follow the run.
         """
         if self.stopping.is_set() or self._is_in_ledger(name, at):
             return
@@ -294,10 +302,12 @@ class Agent(Struct):
         else:
             fired = self.engine.fire(monkey, at, only=group, is_scheduled=not group)
         self.on_scheduled_run(fired.run.id)
+        if not group:
+            self.retests.follow(fired.run)
 
     def _with_retests(self, monkey: ConfiguredMonkey, at: datetime, group: str) -> ConfiguredMonkey:
         """Return the monkey for a requested retest, or else one that spares the workloads whose retests must wait."""
-        if not monkey.plugin.needs.faults or monkey.platform.name != "kubernetes":
+        if not can_retest(monkey):
             return monkey
         if group:  # the annotation may have arrived with this rollout
             self.failures.run_once()

@@ -167,7 +167,7 @@ class Announcer(Struct):
         context = replace(context, guards=Guards([*context.guards, AudienceGuard(self.agent.audience)]))
         coming = FireList(self.upcoming, max(now, at - COUNTED), at + timedelta.resolution)
         simulation = Simulation.of(context, announcing, now)
-        simulation.monkey_for = self.agent.failures.read_queue(now).monkey_for
+        simulation.retests = self.agent.failures.read_queue(now)
         for forecast in simulation.fires(coming):
             if (forecast.entry, forecast.at) == (name, at):
                 return forecast

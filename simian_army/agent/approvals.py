@@ -28,20 +28,20 @@ from simian_army.core.events.event import Phase
 from simian_army.core.events.fault_events import decision_rows
 from simian_army.core.events.payloads.faults import CheckedData
 from simian_army.core.events.payloads.fleet import HaltData, RequestData
+from simian_army.core.events.payloads.runs import RunData
 from simian_army.core.model.denial_keys import explain
 from simian_army.core.model.entities import Decision, Halt
+from simian_army.core.model.owner_retests import AwaitedFix
 from simian_army.core.model.reasons import Code
 from simian_army.core.plugins.protocols import ConfiguredMonkey
 from simian_army.core.util.errors import LedgerError, PlatformError
 from simian_army.core.util.times import format_time
 from simian_army.core.util.values import replace
-from simian_army.engine.check import find_unsettled
 from simian_army.engine.decisions.guards import denials
 from simian_army.engine.engine import Engine
 from simian_army.engine.find import find_targets
 from simian_army.engine.model import DRY_RUN, Candidates, CheckedFault, Neighbours
 from simian_army.results.base.authors import author_of
-from simian_army.results.fleet.retest_requests import read_requested_retest
 from simian_army.scheduler.monkeys import Monkeys
 
 if TYPE_CHECKING:
@@ -64,6 +64,7 @@ class ApprovalWatcher(Struct):
 
     - ``readers``: maps each platform's name to the client that reads approval annotations on that platform.
     - ``is_attended``: returns whether a request's sender still holds the lock that the request names, if known.
+    - ``read_awaited_fixes``: returns the failures that scheduled faults must not repeat now.
     - ``only``: the run of the command in this process, if the watcher is limited to it; empty for all runs.
     """
 
@@ -71,6 +72,7 @@ class ApprovalWatcher(Struct):
     monkeys: Monkeys
     readers: Mapping[str, ApprovalAnnotations]
     is_attended: Callable[[RequestData], bool | None]
+    read_awaited_fixes: Callable[[], tuple[AwaitedFix, ...]]
     only: str = ""
     _pending: dict[tuple[str, str], PendingApproval] = field(default_factory=dict)
     _last_seq: int = field(default=0)
@@ -231,8 +233,10 @@ class ApprovalWatcher(Struct):
         monkey = replace(
             monkey, only_in=run.only_in, measures=run.measures, approved_restarts=restarts, waiver=run.waiver
         )
-        if retest := read_requested_retest(context.ledger, run.id):  # another rollout may have begun in the meantime
-            monkey = replace(monkey, retest=retest, unsettled=find_unsettled(self.monkeys.platforms, [retest.workload]))
+        start = next(map(RunData.of, context.ledger.query(run=run.id, phase=Phase.FIRED)), RunData())
+        if start.is_scheduled or start.retest:  # a rollout may have begun, or a fix been reverted, in the meantime
+            monkey = replace(monkey, retest=start.retest, awaited_fixes=self.read_awaited_fixes())
+            run = replace(run, retest=start.retest)
         neighbours = Neighbours.of(replace(Candidates.none(), found=targets))
         check = partial(self.engine.check, monkey, neighbours)
         checked_fault = check(replace(fault, target=target))

@@ -7,6 +7,7 @@ them.
 from __future__ import annotations
 
 from collections.abc import Container, Iterable, Mapping, Sequence
+from contextlib import suppress
 from random import Random
 from typing import ClassVar
 
@@ -31,7 +32,7 @@ from simian_army.core.plugins.protocols import ConfiguredMonkey
 from simian_army.core.util.errors import Refused, UsageError
 from simian_army.core.util.printed_commands import simian
 from simian_army.core.util.values import Value, replace
-from simian_army.engine.check import find_reach
+from simian_army.engine.check import allows_fault, find_reach
 from simian_army.engine.context import EngineContext
 from simian_army.engine.evidence.earlier_failures import read_fault
 from simian_army.engine.screen import screen_targets
@@ -134,13 +135,45 @@ def plan_retest(context: EngineContext, monkeys: Monkeys, run: str, target: str 
         Refused: a pass could close none of them.
         PlatformError, LedgerError: the targets or the ledger cannot be read.
     """
-    failures = open_failures(context.ledger, run, target)
+    return plan_repeat(context, monkeys, open_failures(context.ledger, run, target))
+
+
+def plan_repeat(context: EngineContext, monkeys: Monkeys, failures: Sequence[OpenFailure]) -> PlannedRetest:
+    """Return the retest of some open failures of one run, like ``plan_retest``.
+
+    If that run's monkey no longer exists, the first live monkey that could close one of them takes its place.
+    """
+    judged = failures[0].judged
+    kind = OutcomeData.of(judged).fault
+    if not is_removed(monkeys, judged.entry, kind):
+        return _plan(context, monkeys, judged.entry, failures)
+    for name, monkey in monkeys.by_name.items():
+        if kind not in monkey.plugin.needs.faults or context.is_dry_run(monkey):
+            continue
+        with suppress(Refused):
+            retest = _plan(context, monkeys, name, failures)
+            if all(allows_fault(context, retest.monkey, fault, fault.target) for fault in retest.faults.values()):
+                return retest
+    raise Refused(
+        f"monkey {judged.entry} no longer exists, and no live monkey could close the failure in run {judged.run}. "
+        f"Restore the monkey, or repeat the fault with `{simian('inject {} TARGET', kind)}`"
+    )
+
+
+def is_removed(monkeys: Monkeys, name: str, kind: str) -> bool:
+    """Return True if the monkey that injected a ``kind`` of fault was a configured one, and no longer is."""
+    is_configured = name in monkeys.by_name or name in monkeys.disabled
+    return not is_configured and monkey_of_held_fault(monkeys, name, kind) is None
+
+
+def _plan(context: EngineContext, monkeys: Monkeys, name: str, failures: Sequence[OpenFailure]) -> PlannedRetest:
+    run = failures[0].judged.run
     members = {member for failure in failures for member in failure.members}
     retest: PlannedRetest | None = None
     obstacles = list[str]()
     for failure in failures:
         try:
-            retest = _add_failure(context, monkeys, failure, retest, members)
+            retest = _add_failure(context, monkeys, name, failure, retest, members)
         except Refused as error:
             obstacles.append(f"a retest cannot close the failure of {failure.workload} in run {run}: {error}")
     obstacles = list(dict.fromkeys(obstacles))
@@ -152,8 +185,13 @@ def plan_retest(context: EngineContext, monkeys: Monkeys, run: str, target: str 
     return replace(retest, monkey=replace(retest.monkey, warnings=tuple(obstacles), must_close=must_close))
 
 
-def _add_failure(
-    context: EngineContext, monkeys: Monkeys, failure: OpenFailure, earlier: PlannedRetest | None, all_members: set[str]
+def _add_failure(  # noqa: PLR0913, PLR0917 - the monkey, the failure, and the rest of the plan
+    context: EngineContext,
+    monkeys: Monkeys,
+    name: str,
+    failure: OpenFailure,
+    earlier: PlannedRetest | None,
+    all_members: set[str],
 ) -> PlannedRetest:
     """Return the ``earlier`` plan, if there is one, extended by the faults that repeat a failure.
 
@@ -163,7 +201,7 @@ def _add_failure(
     if is_other_cluster(OutcomeData.of(judged).cluster_uid, context.cluster_uid):
         raise Refused("it happened in another cluster; use that cluster's configuration")
     failed, count = read_fault(context.ledger, judged.run, judged.target, failure.workload, failure.result.role)
-    monkey = _original_monkey(monkeys, judged.entry, failed)
+    monkey = _monkey_for_fault(monkeys, name, failed)
     measures = monkey.measures | _measures_of(OutcomeData.of(judged), failed)
     required = FailureLog.of(context.ledger).requirements(context.ledger, failure)
     if required.had_unnamed_probe and not (measures.sends_requests or monkey.name in context.steady_states):
@@ -192,7 +230,7 @@ def _add_failure(
         faults.setdefault(target.id, Fault(failed.kind, target, params))
 
     base = earlier.monkey if earlier else monkey
-    probes = [(target.id, name) for target in targets for name in (*required.routes, *required.probes)]
+    probes = [(target.id, probe) for target in targets for probe in (*required.routes, *required.probes)]
     restricted = replace(
         base,
         plugin=RetestMonkey(faults),
@@ -208,8 +246,8 @@ def _add_failure(
     return PlannedRetest(restricted, faults, (*(earlier.failures if earlier else ()), failure))
 
 
-def _original_monkey(monkeys: Monkeys, name: str, failed: Fault) -> ConfiguredMonkey:
-    """Return the monkey that injected a fault, with that fault's hold."""
+def _monkey_for_fault(monkeys: Monkeys, name: str, failed: Fault) -> ConfiguredMonkey:
+    """Return the named monkey, restricted to a failed fault's kind and hold."""
     if name not in monkeys.by_name and (temporary := monkey_of_held_fault(monkeys, name, failed.kind)):
         return replace(temporary, selectors=(Selector(failed.target.kind),), hold=failed.hold or temporary.hold)
     try:

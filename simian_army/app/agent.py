@@ -11,12 +11,12 @@ from simian_army.agent.announcer import Announcer
 from simian_army.agent.config_in_force import republish_lost_config
 from simian_army.agent.ledger_keeper import LedgerKeeper
 from simian_army.agent.requested_fault import find_monkey
+from simian_army.agent.retest_series import RetestSeries
 from simian_army.agent.revisions import OPTIONAL, RevisionReader
 from simian_army.agent.search_ahead import search_ahead
 from simian_army.agent.temporary_monkeys import monkey_for_request
 from simian_army.app.build import App
 from simian_army.app.cluster import kubernetes_of
-from simian_army.app.retests import failure_watcher
 from simian_army.config.compared_settings import compared_settings
 from simian_army.config.schema import Settings
 from simian_army.core.util.values import replace
@@ -49,7 +49,8 @@ def build_agent(app: App, feature_tasks: FeatureTasks = lambda _app, _workloads:
         is_attended=app.context.day_locks.is_attended,
         settings=settings,
         search_ahead=search_ahead(app.monkeys_by_name, app.engine.context),
-        failures=failure_watcher(app),
+        failures=app.failures,
+        retests=RetestSeries(app.engine, app.failures),
         make_rollout_watcher=_runs_after_rollouts(loaded.settings, monkeys, workloads),
         make_announcer=(lambda agent: Announcer(agent, monkeys.upcoming, monkeys.zone)) if announces else None,
         feature_tasks=tuple(feature_tasks(app, workloads)),

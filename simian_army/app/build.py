@@ -5,7 +5,7 @@ from __future__ import annotations
 import threading
 from collections.abc import Callable, Iterator, Mapping, Sequence
 from contextlib import ExitStack, contextmanager, suppress
-from functools import cache, partial
+from functools import cache, cached_property, partial
 from typing import TYPE_CHECKING
 
 from simian_army.agent.approvals import ApprovalWatcher
@@ -18,6 +18,7 @@ from simian_army.app.kubernetes_events import kubernetes_events
 from simian_army.app.watchdog import watchdog_client
 from simian_army.core.events.event import BY_INJECT
 from simian_army.core.model.entities import Fault, Health, Target
+from simian_army.core.model.owner_retests import AwaitedFix
 from simian_army.core.plugins.optional_methods import survey_of
 from simian_army.core.plugins.protocols import ConfiguredMonkey, Platform
 from simian_army.core.util.errors import LedgerError
@@ -41,6 +42,7 @@ from simian_army.results.fleet.analyses import unblock_closed
 from simian_army.results.runs.closures import retested_runs
 
 if TYPE_CHECKING:
+    from simian_army.agent.failure_watcher import FailureWatcher
     from simian_army.core.events.event import AuditEvent, Listener, Run
     from simian_army.core.model.kubernetes.pods import PodSource, PodState
     from simian_army.core.model.reasons import Reason
@@ -50,7 +52,7 @@ if TYPE_CHECKING:
     from simian_army.recovery.watchdog.store import RecordStore
 
 
-class App(Fleet):
+class App(Fleet, dict=True):
     """A ``Fleet`` extended with the components that inject and revert faults.
 
     ``engine`` injects faults and tracks them while they are active. ``recovery`` finds the faults that a crash left
@@ -72,7 +74,18 @@ class App(Fleet):
         """Return the watcher that injects approved faults, for one run or for all runs."""
         kubernetes = kubernetes_of(self.platforms)
         readers = {KUBERNETES: ApprovalAnnotations(kubernetes.client)} if kubernetes else {}
-        return ApprovalWatcher(self.engine, self.monkeys, readers, self.context.day_locks.is_attended, run)
+        is_attended = self.context.day_locks.is_attended
+        return ApprovalWatcher(self.engine, self.monkeys, readers, is_attended, self._read_awaited_fixes, run)
+
+    @cached_property
+    def failures(self) -> FailureWatcher:
+        """The watcher of the owners' annotations, whose cache all of this process's tasks share."""
+        from simian_army.app.retests import failure_watcher  # `simian inject` starts faster without the forecast
+
+        return failure_watcher(self)
+
+    def _read_awaited_fixes(self) -> tuple[AwaitedFix, ...]:
+        return self.failures.read_queue(self.context.clock.now()).awaited_fixes
 
 
 @contextmanager

@@ -2,11 +2,8 @@
 
 from __future__ import annotations
 
-from collections.abc import Sequence
-
 from simian_army.agent.failure_watcher import FailureWatcher
 from simian_army.app.fleet import Fleet
-from simian_army.core.model.entities import Target
 from simian_army.results.explain.retest_status import RetestStatus
 
 
@@ -15,10 +12,10 @@ def failure_watcher(fleet: Fleet) -> FailureWatcher:
     return FailureWatcher(fleet.engine_context, fleet.context.ledger, fleet.monkeys)
 
 
-def read_retest_statuses(fleet: Fleet, targets: Sequence[Target] = (), workload: str = "") -> dict[str, RetestStatus]:
+def read_retest_statuses(fleet: Fleet, workload: str = "") -> dict[str, RetestStatus]:
     """Return the status of each workload's retest; see ``FailureWatcher.read_statuses``.
 
     Raises:
         LedgerError: the ledger cannot be read.
     """
-    return failure_watcher(fleet).read_statuses(targets, workload)
+    return failure_watcher(fleet).read_statuses(workload)

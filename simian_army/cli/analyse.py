@@ -6,13 +6,22 @@ After a failure, new faults and releases are blocked for the affected workload. 
 from __future__ import annotations
 
 from collections.abc import Sequence
+from contextlib import suppress
 from itertools import islice
 from pathlib import Path
 from typing import Annotated
 
 import typer
 
-from simian_army.actions.analyse import blocking_faults, find_target, record_analysis, write_off
+from simian_army.actions.analyse import (
+    blocking_faults,
+    find_failed_workload,
+    find_target,
+    record_analysis,
+    was_deleted,
+    write_off,
+    write_off_workload,
+)
 from simian_army.actions.retest import RetestAdvice, check_retest
 from simian_army.agent.retest import open_failures
 from simian_army.app.context import Context, open_context, read_config
@@ -23,12 +32,14 @@ from simian_army.core.events.event import Phase, Run
 from simian_army.core.events.payloads.findings import WriteOffData
 from simian_army.core.events.payloads.results import AnalysisData, CauseRow
 from simian_army.core.events.payloads.runs import SEE_REASON
+from simian_army.core.model.restricted_operators import for_administrators
 from simian_army.core.util.errors import SimianError, UsageError
 from simian_army.core.util.printed_commands import simian
-from simian_army.core.util.remote_user import remote_user
+from simian_army.core.util.remote_user import is_restricted_session, remote_user
 from simian_army.core.util.text import SHOWN, one_line, suggest
 from simian_army.report.remedies import causes_in, done_event
 from simian_army.report.words import remedy_state, remedy_text
+from simian_army.results.base.advice import to_write_off
 from simian_army.results.base.phrases import short_names
 from simian_army.results.runs.failures import failures_in, retest_command
 from simian_army.terminal import output
@@ -63,7 +74,9 @@ def analyse(
     ] = None,
     route: Annotated[
         str,
-        typer.Option("--write-off", metavar="ROUTE", help="Write off a failed route or probe that no longer exists."),
+        typer.Option(
+            "--write-off", metavar="NAME", help="Write off a failed workload, route or probe that no longer exists."
+        ),
     ] = "",
     reason: Reason = "",
     config: ConfigFile = DEFAULT_CONFIG,
@@ -126,13 +139,15 @@ def _record_analysis(context: Context, run: Run, workload: str, causes: Sequence
 def _print_retest(context: Context, run: str, target: str) -> None:
     """Print the command that retests a run's open failures, or the ``target``'s, and whatever would still deny it."""
     try:
-        open_failures(context.ledger, run, target)
+        failing = {failure.workload for failure in open_failures(context.ledger, run, target)}
     except UsageError:  # nothing to retest, as after a failed rollout
         return
     try:
         with output.working("checking the retest ..."):
             retest = check_retest(context, run, target)
     except SimianError as error:  # the analysis is recorded, so the command has succeeded
+        if _print_write_offs(context, run, failing) == failing:
+            return
         output.say(f"The retest is not possible right now: {error}", "yellow")
         retest = RetestAdvice(retest_command(run, target))
     output.remedy(retest.command, "After the fix, retest to close the failure", 0)
@@ -142,6 +157,17 @@ def _print_retest(context: Context, run: str, target: str) -> None:
         output.say(f"The {denial.guard} guard would deny it now: {with_short_names(denial.reason)}")
         if denial.change != SEE_REASON:
             output.remedy(denial.change, "To allow it", 2)
+
+
+def _print_write_offs(context: Context, run: str, workloads: set[str]) -> set[str]:
+    """Print the command that writes off each of these workloads that was deleted, and return those."""
+    deleted = set[str]()
+    with suppress(SimianError):
+        deleted = {workload for workload in workloads if was_deleted(context, run, workload)}
+    for workload in sorted(deleted):
+        advice = to_write_off(run, workload)
+        output.remedy(advice.command, advice.text, 0)
+    return deleted
 
 
 def _close_remedies(context: Context, run: Run, numbers: Sequence[int], reason: str, *, as_json: bool) -> None:
@@ -167,10 +193,20 @@ def _close_remedies(context: Context, run: Run, numbers: Sequence[int], reason: 
 
 
 def _write_off(context: Context, run: Run, route: str, reason: str, *, as_json: bool) -> None:
-    events = write_off(context, run, route, reason, output.note)
+    workload = find_failed_workload(context, run, route)
+    if workload:
+        events = write_off_workload(context, run, workload, reason, output.note)
+    elif is_restricted_session():  # nothing can confirm that a route is gone
+        raise for_administrators("write off a route or probe")
+    else:
+        events = write_off(context, run, route, reason, output.note)
     if as_json:
         for event in events:
             output.dump(output.event_json(event))
+        return
+    if workload:
+        output.say(f"wrote off {short_names(workload)}, which was deleted", "bold")
+        output.say("  its failures are closed, and block nothing")
         return
     output.say(f"wrote off {route} in run {run.id}", "bold")
     closed = sorted({workload for event in events for workload in WriteOffData.of(event).closed})

@@ -75,7 +75,7 @@ def plan(
             return
         listed = {name: screening.found for name, screening in survey.screenings.items()}
         simulation = Simulation.of(fleet.engine_context, fleet.monkeys_by_name, start, listed)
-        simulation.monkey_for = failures.read_queue(start).monkey_for
+        simulation.retests = failures.read_queue(start)
         upcoming = _look_ahead(fleet, simulation, FireList(fleet.monkeys.upcoming, start, start + length), outlooks)
     if ical:
         output.document(to_calendar(upcoming))

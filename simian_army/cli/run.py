@@ -125,7 +125,7 @@ class AgentProcess(Struct):
             if not app.engine.context.dry_run:
                 refuse_to_forget(context)
             agent = build_agent(app, feature_tasks)
-            agent.on_scheduled_run = lines.end_selection
+            agent.on_scheduled_run = agent.retests.on_run = lines.end_selection
 
             def end() -> None:
                 self.stop.set()

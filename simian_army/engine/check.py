@@ -6,7 +6,7 @@ guard.
 
 from __future__ import annotations
 
-from collections.abc import Iterable, Mapping, Sequence
+from collections.abc import Mapping, Sequence
 from datetime import datetime, timedelta
 from functools import partial
 
@@ -14,9 +14,10 @@ from simian_army.core.events.origin import cluster_of, seen_from
 from simian_army.core.fault_options import BLAST_RADIUS, TARGET
 from simian_army.core.model.callers import KnownCallers
 from simian_army.core.model.entities import Decision, Fault, Fix, Floor, Health, Selector, Target
-from simian_army.core.model.targets import group_as_target, is_harmed
+from simian_army.core.model.owner_retests import RETEST
+from simian_army.core.model.targets import is_harmed
 from simian_army.core.plugins.optional_methods import ReadsForCheck
-from simian_army.core.plugins.protocols import ConfiguredMonkey, Guard, Platform, Scene
+from simian_army.core.plugins.protocols import ConfiguredMonkey, Guard, Scene
 from simian_army.core.util.errors import PlatformError, Refused
 from simian_army.core.util.text import plural
 from simian_army.core.util.values import replace
@@ -66,7 +67,7 @@ def check_fault(
     except PlatformError as error:
         return CheckedFault(fault, [denial("platform", str(error), fix=permission_fix(error, fault))], taken=False)
     decisions = (*check_scene(context, guards_for(context, scene), scene), *check_namespace(monkey, scene))
-    decisions += _check_settled(monkey, scene)
+    decisions += _check_awaited_fixes(monkey, scene)
     if monkey.announced:
         decisions = (*decisions, *ask_guards([monkey.announced], scene))
     if denials(decisions):
@@ -123,33 +124,25 @@ def allows_fault(context: CheckContext, monkey: ConfiguredMonkey, fault: Fault, 
     return not denials(ask_guards(guards, scene))
 
 
-def find_unsettled(platforms: Mapping[str, Platform], workloads: Iterable[str]) -> frozenset[str]:
-    """Return the workloads that are still rolling out, have pods that are not ready, or cannot be read."""
-    return frozenset(workload for workload in workloads if not _is_settled(platforms, workload))
-
-
-def _is_settled(platforms: Mapping[str, Platform], workload: str) -> bool:
-    target = replace(group_as_target(workload), kind="")
-    try:
-        health = platforms[target.platform].health(target)
-    except PlatformError:
-        return False
-    # If the desired number of pods is unknown, as for some custom resources, only the existing pods can count.
-    is_ready = health.ready >= health.pod_count if health.whole is None else health.whole
-    return is_ready and not health.moving
-
-
-def _check_settled(monkey: ConfiguredMonkey, scene: Scene) -> tuple[Decision, ...]:
-    """Deny a fault that would affect one of the monkey's ``unsettled`` workloads, even as a caller."""
-    if not monkey.unsettled or scene.fault.is_test:
+def _check_awaited_fixes(monkey: ConfiguredMonkey, scene: Scene) -> tuple[Decision, ...]:
+    """Deny a fault that could repeat a failure whose fix is not running."""
+    fault = scene.fault
+    if not monkey.awaited_fixes or fault.is_test:
         return ()
-    harmed = (scene.fault.target, *filter(is_harmed, scene.blast_radius or ()))
-    groups = {target.group for target in harmed} | {caller.group for caller in scene.callers.members}
-    unsettled = monkey.unsettled & groups
-    if not unsettled:
-        return ()
-    reason = f"{min(unsettled)} awaits a retest, and is spared until it has rolled out and all its pods are ready"
-    return (denial(RETEST_WAIT, reason, fix=Fix("wait", "wait until the rollout is complete")),)
+    harmed = {target.group or str(target) for target in (fault.target, *filter(is_harmed, scene.blast_radius or ()))}
+    reached = harmed | {caller.group for caller in scene.callers.members}
+    for awaited in monkey.awaited_fixes:
+        is_repeat = awaited.fault == fault.kind and not harmed.isdisjoint(awaited.dependencies)
+        if not (is_repeat or awaited.workload in reached):
+            continue
+        if awaited.is_withdrawn:
+            reason = f"{awaited.workload} is spared, because its request for a retest was removed before it was used"
+            advice = f"wait until its owner sets {RETEST} again"
+        else:
+            reason = f"{awaited.workload} awaits a retest, and is spared until it has rolled out and all pods are ready"
+            advice = "wait until the rollout is complete"
+        return (denial(RETEST_WAIT, reason, fix=Fix("wait", advice)),)
+    return ()
 
 
 def _first_applicable(
@@ -219,6 +212,7 @@ def scene_of(
         waived=monkey.waiver.what if monkey.waiver else (),
         by_hand=monkey.by_hand,
         zone_shifts=[kind for kind, declared in active.items() if declared and declared.shifts_zone],
+        is_retest=monkey.retest is not None,
         is_own_retest=monkey.retest is not None and monkey.retest.is_own and not fault.restart_for,
     )
     scene = with_capacity(monkey, scene, options, partial(allows_fault, context, monkey, scene.fault))

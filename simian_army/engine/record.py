@@ -64,6 +64,7 @@ def record_intent(
         left_running=fault.left_running,
         approved=checked.approved,
         only_in=run.only_in,
+        is_retest=run.retest is not None,
         spare=context.stop_command(fault.target, fault.lifetime, deadline),
     )
     if checked.scene:

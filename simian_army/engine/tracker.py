@@ -153,6 +153,7 @@ class FaultTracker:
             if tracked.stage != "collecting":
                 continue
             signals = self._read_signals(tracked)
+            tracked.is_cut_short |= bool(signals.halt)
             for name in self._sources:
                 if self._poll(name, tracked, signals):
                     tracked.waits_for.add(name)
@@ -268,6 +269,7 @@ class FaultTracker:
         """Judge faults on the evidence so far. Store every failure, because its evidence may not outlive us."""
         outcomes = dict[TrackedFault, AuditEvent]()
         for tracked in faults:
+            tracked.is_cut_short = True
             is_due = tracked.is_complete or (tracked.stage == "collecting" and not has_successor)
             if tracked.waits_for - {"probes"}:  # the probes report their own gap
                 tracked.gap = f"{why} before all evidence had been read"

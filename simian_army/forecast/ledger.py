@@ -108,6 +108,10 @@ class SimulatedLedger(Struct):
         """Return the ID of the run that has an active fault on the target; empty if there is none."""
         return next((fault.attempt.run for fault in self.active if fault.attempt.target == target), "")
 
+    def judged_by(self, run: Run) -> datetime:
+        """Return a time just after the verdicts of all of a simulated run's faults."""
+        return max([run.at, *(fault.judged for fault in self._open if fault.attempt.run == run.id)]) + BEGUN
+
     def advance(self, now: datetime) -> None:
         """Advance the simulation to ``now``.
 
@@ -235,6 +239,7 @@ def attempt_of(run: Run, fault: Fault, at: datetime) -> Attempt:
         groups=tuple(fault.groups),
         is_test=fault.is_test,
         platform=target.platform,
+        is_retest=run.retest is not None,
     )
 
 

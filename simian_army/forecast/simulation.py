@@ -6,7 +6,7 @@ import heapq
 from collections.abc import Callable, Collection, Iterable, Iterator, Mapping, Sequence
 from datetime import datetime, timedelta
 from itertools import islice, repeat, takewhile
-from typing import ClassVar, cast
+from typing import ClassVar, Protocol, cast
 
 from msgspec import Struct, field
 
@@ -32,6 +32,7 @@ from simian_army.forecast.ledger import SimulatedLedger
 from simian_army.forecast.one_run import Forecast, FrozenClock, ScreenedCandidates, Screening, forecast_screened
 from simian_army.forecast.platform import CachedPlatform, PreparedFault
 from simian_army.results.fleet.ramp_up import StageTracker
+from simian_army.scheduler.monkeys import LONGEST_SERIES
 
 FIRES = 20_000
 """The maximum number of runs in one forecast, which bounds its time and memory for a very frequent schedule."""
@@ -119,6 +120,18 @@ class CachedHalts(Struct):
         return ()
 
 
+class Retests(Protocol):
+    """The retests that owners have requested; see ``agent/retest_queue.py``."""
+
+    def monkey_for(self, context: EngineContext, monkey: ConfiguredMonkey, at: datetime) -> ConfiguredMonkey:
+        """Return the monkey for a scheduled run, which may be a retest."""
+        ...
+
+    def next_retest(self, context: EngineContext, monkey: ConfiguredMonkey, began: datetime) -> ConfiguredMonkey | None:
+        """Return the monkey for the next retest after the scheduled run at ``began``, if one may start now."""
+        ...
+
+
 class Simulation(Struct):
     """Simulates several days of scheduled runs in chronological order, without writing anything.
 
@@ -126,8 +139,8 @@ class Simulation(Struct):
     that earlier runs would inject.
 
     In reality, some faults destroy their targets, and the IDs of the replacements cannot be predicted. ``inexact``
-    names the monkeys whose forecasts are only approximate for this reason. ``monkey_for`` may give a run to a
-    requested retest.
+    names the monkeys whose forecasts are only approximate for this reason. The waiting ``retests`` follow each
+    scheduled run. For each monkey, ``_series`` has when the next one is due, and the time of that scheduled run.
     """
 
     context: EngineContext
@@ -136,7 +149,8 @@ class Simulation(Struct):
     screenings: Mapping[str, Screening]
     cached_platforms: Mapping[str, CachedPlatform]
     inexact: set[str] = field(default_factory=set)
-    monkey_for: Callable[[EngineContext, ConfiguredMonkey, datetime], ConfiguredMonkey] = lambda _, monkey, _at: monkey
+    retests: Retests | None = None
+    _series: dict[str, tuple[datetime, datetime]] = field(default_factory=dict)
     _lasting: dict[str, LastingDenials] = field(default_factory=dict)
 
     @classmethod
@@ -183,16 +197,55 @@ class Simulation(Struct):
             if monkey.plugin.needs.faults or not self.context.halts.read_now().halt
         ]
         for at, name in islice(days.all(names), FIRES):
+            yield from self.retests_before(at)
             yield self.fire(name, at)
+        yield from self.retests_before(days.until)
 
     def fire(self, name: str, at: datetime) -> Forecast:
         """Simulate the named monkey's run at the time ``at``, and return its forecast.
 
         Simulate runs in chronological order, because each run takes the faults of earlier runs into account.
         """
+        context = self._advance(at)
+        monkey = self.retests.monkey_for(context, self.monkeys[name], at) if self.retests else self.monkeys[name]
+        forecast = self._run(context, monkey)
+        self._await_verdict(forecast.run, at)
+        return forecast
+
+    def fire_only_retests(self, name: str, at: datetime) -> Iterator[Forecast]:
+        """Yield the retests that a scheduled run would start if its random choice found nothing."""
+        context = self._advance(at)
+        self._series[name] = at, at
+        if self.retests and (monkey := self.retests.monkey_for(context, self.monkeys[name], at)).retest:
+            forecast = self._run(context, monkey)
+            self._await_verdict(forecast.run, at)
+            yield forecast
+        yield from self.retests_before(at + LONGEST_SERIES)
+
+    def retests_before(self, until: datetime) -> Iterator[Forecast]:
+        """Yield the retests that follow the scheduled runs so far, and that start before ``until``."""
+        while self.retests and self._series:
+            name = min(self._series, key=self._series.__getitem__)
+            at, began = self._series[name]
+            if at >= until:
+                return
+            del self._series[name]
+            context = self._advance(at)
+            if retest := self.retests.next_retest(context, self.monkeys[name], began):
+                forecast = self._run(context, retest)
+                if not (retest.approval or forecast.run.dry_run):
+                    self._await_verdict(forecast.run, began)
+                yield replace(forecast, exact=False)  # its time, and so its ID, depend on the previous verdict
+
+    def _advance(self, at: datetime) -> EngineContext:
         self.simulated_ledger.advance(at)
-        context = replace(self.context, clock=FrozenClock(at))
-        monkey = self.monkey_for(context, self.monkeys[name], at)
+        return replace(self.context, clock=FrozenClock(at))
+
+    def _await_verdict(self, run: Run, began: datetime) -> None:
+        self._series[run.entry] = self.simulated_ledger.judged_by(run), began
+
+    def _run(self, context: EngineContext, monkey: ConfiguredMonkey) -> Forecast:
+        name = monkey.name
         is_exact = name not in self.inexact
         screened = self.screenings[name].at(context, self.simulated_ledger.hidden)
         lasting = self._lasting.setdefault(name, LastingDenials(context.ledger))

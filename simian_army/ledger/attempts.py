@@ -172,6 +172,7 @@ class FaultHistory(Struct):
             is_test=data.is_test,
             platform=shared(data.platform),
             is_restart=data.is_restart,
+            is_retest=data.is_retest,
         )
 
 

@@ -51,7 +51,7 @@ def test_last_release_agrees_with_an_owners_annotations(tmp_path: Path) -> None:
             leader.annotate("own: no room")
             leader.annotate("shared: no timeout", "cart", ANALYSED)
             leader.record_closure("shared", "front")
-            retest = leader.start_next()
+            retest = leader.start_retest()
             finish(leader.app)
             assert leader.retested_by(retest) == "own"
             assert leader.blocked() == {"shop/Deployment/search"}

@@ -15,13 +15,13 @@ from simian_army.core.events.event import Phase, Run, with_caller_owners
 from simian_army.core.events.fault_events import intent_data
 from simian_army.core.events.payloads.faults import IntentData
 from simian_army.core.events.payloads.results import AnalysisData, OutcomeData
+from simian_army.core.events.payloads.runs import RunData
 from simian_army.core.evidence.fault_evidence import FaultEvidence, ProbeEvidence, WorkloadEvidence, WorkloadResult
 from simian_army.core.evidence.retests import Retest
 from simian_army.core.model.entities import Fault
 from simian_army.core.model.owner_retests import RETEST
 from simian_army.core.model.targets import owners_of
 from simian_army.results.explain.retest_status import RetestStatus
-from simian_army.results.fleet.retest_requests import read_requested_retest
 from simian_army.results.runs.failures import read_analyses, read_failures
 from tests.stories.failures import find_targets
 from tests.stories.shop import Shop, events, finish, skip_time
@@ -78,7 +78,7 @@ class Leader:
         later = Run("later", "pods", self.shop.clock.now(), "")
         self.app.context.ledger.append(self.app.context.event_factory.create(Phase.JUDGED, later, target, outcome))
 
-    def annotate(self, value: str, name: str = "web", key: str = RETEST, kind: str = "Deployment") -> None:
+    def annotate(self, value: str | None, name: str = "web", key: str = RETEST, kind: str = "Deployment") -> None:
         """Set an annotation, and let the leader read it."""
         self.shop.annotate(kind, name, key, value)
         assert self.shop.server.settle(BUSY)
@@ -87,23 +87,47 @@ class Leader:
     def next_run(self, monkey: str = "pods") -> datetime:
         return next(self.app.monkeys.upcoming(monkey, self.shop.clock.now()))
 
-    def start_next(self, monkey: str = "pods") -> str:
-        """Wait for the monkey's next scheduled run, start it, and return its ID."""
+    def wait_for_next(self, monkey: str = "pods") -> Run:
         at = self.next_run(monkey)
         skip_time(self.shop, self.app, (at - self.shop.clock.now()).total_seconds())
-        self.agent.fire(monkey, at)
-        return self.app.engine.new_run(self.app.monkeys_by_name[monkey], at).id
+        return self.app.engine.new_run(self.app.monkeys_by_name[monkey], at)
 
-    def run_next(self, monkey: str = "pods") -> str:
-        """Let the next scheduled run finish. Return the failed run that it retested; empty for a random choice."""
-        run = self.start_next(monkey)
-        finish(self.app)
-        assert self.shop.server.settle(BUSY)
-        return self.retested_by(run)
+    def start_next(self, monkey: str = "pods") -> str:
+        """Wait for the monkey's next scheduled run, start it, and return its ID."""
+        run = self.wait_for_next(monkey)
+        self.agent.fire(monkey, run.at)
+        return run.id
+
+    def start_retest(self, monkey: str = "pods") -> str:
+        """Start the first retest after the next scheduled run, without the random fault that may close a failure."""
+        self.agent.retests.follow(self.wait_for_next(monkey))
+        return self.continue_series()
+
+    def continue_series(self) -> str:
+        """Let the leader start the next retest, and return its ID; empty if there is none."""
+        before = len(events(self.app, Phase.FIRED))
+        self.agent.retests.run_once()
+        return next((fired.run for fired in events(self.app, Phase.FIRED)[before:]), "")
+
+    def finish_series(self) -> list[str]:
+        """Let the current run and its retests finish, and return the failed runs that they retested."""
+        retested = []
+        while True:
+            finish(self.app)
+            assert self.shop.server.settle(BUSY)
+            run = self.continue_series()
+            if not run:
+                return retested
+            retested.append(self.retested_by(run))
+
+    def run_retests(self, monkey: str = "pods") -> list[str]:
+        """Return the failed runs that are retested after the next scheduled run, whose random fault is left out."""
+        self.agent.retests.follow(self.wait_for_next(monkey))
+        return self.finish_series()
 
     def retested_by(self, run: str) -> str:
-        retest = read_requested_retest(self.app.context.ledger, run)
-        return retest.run if retest else ""
+        retests = (RunData.of(fired).retest for fired in events(self.app, Phase.FIRED) if fired.run == run)
+        return next((retest.run for retest in retests if retest), "")
 
     def status(self, name: str = "web") -> RetestStatus:
         workload = f"shop/Deployment/{name}"

@@ -58,6 +58,7 @@ class Attempt(PublicValue):
     - ``is_test``: True for a resilience test.
     - ``platform``: the target's platform, such as ``aws``.
     - ``is_restart``: True for an eviction that restarts a caller of a latency fault in the same run.
+    - ``is_retest``: True for the fault of a retest that a workload's owner requested.
     - ``is_rehearsed``: True for the fault of an earlier step in a game day's dry run, which never happened.
     - ``is_unrecovered``: True for a momentary fault, such as an eviction, that failed and is still open because its
       workload has not recovered. It is no longer active, but counts against the budget as if it were.
@@ -83,6 +84,7 @@ class Attempt(PublicValue):
     is_restart: bool = False
     is_rehearsed: bool = False
     is_unrecovered: bool = False
+    is_retest: bool = False
 
     @property
     def blocked(self) -> tuple[str, ...]:

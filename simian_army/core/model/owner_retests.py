@@ -10,6 +10,21 @@ RETEST = "simian-army/retest"
 ANALYSED = "simian-army/analysed"
 """The annotation that takes the same value as ``RETEST``, but only records the cause."""
 
+PLACEHOLDER = "TEXT"
+"""Stands for the cause in the commands that we print. It is never recorded as a cause."""
+
+
+class AwaitedFix(Value):
+    """A failed ``workload`` whose fix is still rolling out, or whose request for a retest ``is_withdrawn``.
+
+    Scheduled faults spare it. If it failed as a caller, they also spare its ``dependencies`` that kind of ``fault``.
+    """
+
+    workload: str
+    fault: str
+    dependencies: frozenset[str]
+    is_withdrawn: bool
+
 
 class RequestedRetest(Value, omit_defaults=True):
     """The failure that a scheduled run repeats at its owner's request. The ledger stores this, so rename nothing.

@@ -32,7 +32,7 @@ from simian_army.core.model.entities import (
 )
 from simian_army.core.model.kubernetes.capacity import NodeLoad, Replacements
 from simian_army.core.model.measure_options import MeasureOptions
-from simian_army.core.model.owner_retests import RequestedRetest
+from simian_army.core.model.owner_retests import AwaitedFix, RequestedRetest
 from simian_army.core.model.params import Params
 from simian_army.core.model.partial_drains import PartialDrain
 from simian_army.core.model.waivers import Waiver
@@ -72,7 +72,7 @@ class Scene(PublicValue):
     - ``injected_at``: when an active fault was injected; None for a proposed fault.
     - ``by_hand``: True if a person requested the fault without a configured monkey.
     - ``zone_shifts``: the kinds of active fault that shift traffic away from a zone.
-    - ``is_own_retest``: True if the target's owner requested this fault, to retest the target's own failure.
+    - ``is_retest``: True if an owner requested this fault. ``is_own_retest``: it retests the target's own failure.
     """
 
     now: datetime
@@ -102,6 +102,7 @@ class Scene(PublicValue):
     by_hand: bool = False
     zone_shifts: Sequence[str] = ()
     is_own_retest: bool = False
+    is_retest: bool = False
 
 
 class Guard(Protocol):
@@ -323,7 +324,7 @@ class ConfiguredMonkey(Value, dict=True):
     - ``needs_operator``: only `simian approve` can approve a fault, and the annotation does not count.
     - ``retest``: the failure that this scheduled run repeats at its owner's request, if any.
     - ``must_close``: the failures that its ``Run`` must close in order to pass.
-    - ``unsettled``: the workloads that this scheduled run spares, because their fixes are still rolling out.
+    - ``awaited_fixes``: the failures that this scheduled run must not repeat, because their fixes are not running.
     """
 
     name: str
@@ -355,7 +356,7 @@ class ConfiguredMonkey(Value, dict=True):
     only_checks: bool = False
     retest: RequestedRetest | None = None
     must_close: tuple[tuple[str, str], ...] = ()
-    unsettled: frozenset[str] = frozenset()
+    awaited_fixes: tuple[AwaitedFix, ...] = ()
 
     @cached_property
     def group_pace(self) -> GroupPace:

@@ -36,6 +36,7 @@ class TrackedFault(Struct, eq=False):
     - ``has_failed``: a source has seen harm, so the others may wait less.
     - ``failures``: the workloads and probes that have failed, and which other run may be the cause.
     - ``is_adopted``: another process injected it, and may have died with evidence that it had not stored.
+    - ``is_cut_short``: a halt, or this process's exit, ended the wait for its evidence.
     - ``horizon``: set if the fault was taken over after its recovery. Harm after this time is not blamed on it.
 
     ``gap`` is why the sources could not be awaited, and ``poll_errors`` counts how often each has raised. The last step
@@ -57,6 +58,7 @@ class TrackedFault(Struct, eq=False):
     has_failed: bool = False
     failures: dict[str, NoticedFailure] = field(default_factory=dict)
     is_adopted: bool = False
+    is_cut_short: bool = False
     horizon: datetime | None = None
 
     gap: str = ""

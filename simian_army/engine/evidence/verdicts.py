@@ -68,6 +68,8 @@ class Verdicts(Value):
             evidence = replace(evidence, ending="not as planned", ending_detail=findings.unseen_effect)
 
         data = _facts(ended) | OutcomeData(pods=collected.pods) | outcome_data(evidence)
+        if evidence.retest.failures and (tracked.is_adopted or tracked.is_cut_short):
+            data |= OutcomeData(was_interrupted=True)
         if hooks:
             data = hooks.add_details(data, findings.measured)
         return with_caller_owners(self._outcome(ended, data), self._caller_owners(data, pods))

@@ -8,7 +8,6 @@ from typing import TYPE_CHECKING, cast
 from simian_army.agent.agent import LeaderTask
 from simian_army.app.build import App
 from simian_army.app.cluster import KUBERNETES
-from simian_army.app.retests import failure_watcher
 from simian_army.app.workload_history import WorkloadHistory
 from simian_army.features.summaries.publisher import SummaryPublisher
 
@@ -30,4 +29,4 @@ def summary_publisher(app: App) -> SummaryPublisher:
     kubernetes = cast("Kubernetes", app.platforms[KUBERNETES])
     monkeys = {name: monkey for name, monkey in app.monkeys_by_name.items() if monkey.platform.name == KUBERNETES}
     history = WorkloadHistory(app.context)
-    return SummaryPublisher(app, monkeys, kubernetes.summary_configmaps(), history, failure_watcher(app))
+    return SummaryPublisher(app, monkeys, kubernetes.summary_configmaps(), history, app.failures)

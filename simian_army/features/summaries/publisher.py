@@ -126,7 +126,7 @@ class SummaryPublisher(Struct):
         if is_changed or now - self._surveyed >= MIN_GAP:
             self._halts = survey_halts(self.fleet)
             members = [each for screening in self._screenings.values() for each in screening.members.values()]
-            self._retests = self.watcher.read_statuses(members)
+            self._retests = self.watcher.summarise(members, max_age=0 if is_changed else REFRESH)
             self._surveyed = now
             self._is_stale = True
 

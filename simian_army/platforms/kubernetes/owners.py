@@ -9,6 +9,7 @@ from msgspec import Struct, field
 
 from simian_army.core.model.entities import NOTHING, Json, Level, Target
 from simian_army.core.model.kubernetes.do_not_disrupt import DO_NOT_DISRUPT, SAFE_TO_EVICT
+from simian_army.core.model.owner_retests import ANALYSED, RETEST
 from simian_army.core.model.targets import WORKLOADS, ObjectReference, annotation_key
 from simian_army.core.util.errors import Forbidden, PlatformError
 from simian_army.core.util.text import limited
@@ -185,7 +186,7 @@ def owner_names(target: Target) -> list[str]:
 def template_labels(kind: str, obj: Json) -> Mapping[str, str]:
     """Return the labels of the pods that an object creates; empty if it creates none.
 
-    As for a pod, the result includes the annotations that forbid evictions.
+    As for a pod, the result includes the annotations that forbid evictions, and those that act on a failure.
     """
     if kind not in MAKERS and kind != "rollout":
         return {}
@@ -193,7 +194,7 @@ def template_labels(kind: str, obj: Json) -> Mapping[str, str]:
     labels = pod_labels(kind, obj) or {}
     template = at(obj, TEMPLATES.get(kind, "spec.template"))
     annotations = at(template, "metadata.annotations")
-    for key in (DO_NOT_DISRUPT, SAFE_TO_EVICT):
+    for key in (DO_NOT_DISRUPT, SAFE_TO_EVICT, ANALYSED, RETEST):
         if isinstance(annotations, Mapping) and key in annotations:
             labels = {**labels, annotation_key(key): limited(str(annotations[key]))}
     return labels

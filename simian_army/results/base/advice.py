@@ -36,6 +36,12 @@ def to_record_cause(run: str, cause: FailureCause | None = None, target: str = "
     return Advice(RECORD_CAUSE, simian("analyse {} --cause {}", run, text))
 
 
+def to_write_off(run: str, workload: str) -> Advice:
+    """Return the command that closes the failures of a deleted workload."""
+    text = f"{workload} no longer exists. To close its failure, write it off"
+    return Advice(text, simian("analyse {} --write-off {}", run, workload))
+
+
 def to_finish_revert() -> Advice:
     """Return the command that shows how to repair the target of a stuck fault."""
     return Advice("See which change remains, and how to undo it", simian("status"))

@@ -3,12 +3,10 @@
 from __future__ import annotations
 
 import hashlib
-from collections.abc import Iterable, Sequence
+from collections.abc import Iterable, Iterator, Sequence
 
-from simian_army.core.events.event import AuditEvent
-from simian_army.core.events.payloads.results import AnalysisData
 from simian_army.core.model.entities import Level, Target
-from simian_army.core.model.owner_retests import ANALYSED, RETEST
+from simian_army.core.model.owner_retests import ANALYSED, PLACEHOLDER, RETEST
 from simian_army.core.model.targets import annotation_key, parse_group
 from simian_army.core.util.printed_commands import is_kind, kubectl
 from simian_army.core.util.text import one_line
@@ -46,19 +44,15 @@ class OwnerAnnotation(Value):
         """Identifies the value, including any part of it that ``cause`` omits."""
         return hashlib.sha256(repr((self.workload, self.key, self.value)).encode()).hexdigest()[:32]
 
-    def is_recorded(self, analyses: Iterable[AuditEvent]) -> bool:
-        """Return True if one of these analyses came from this value."""
-        return self.digest in (AnalysisData.of(analysis).digest for analysis in analyses if analysis.run == self.run)
-
 
 def find_annotations(targets: Iterable[Target]) -> Sequence[OwnerAnnotation]:
     """Return the annotations that count for the workloads of these Kubernetes objects, such as pods."""
     found = dict[OwnerAnnotation, None]()
     for target in targets:
-        for level in (Level(target.kind, target.name, target.labels), *target.levels):
+        for level in _levels_that_count(target):
             for key in (ANALYSED, RETEST):
                 value = (level.labels or {}).get(annotation_key(key))
-                if value is not None and _counts_on(level, target.group):
+                if value is not None:
                     found[OwnerAnnotation(target.group, key, value)] = None
     return list(found)
 
@@ -71,13 +65,21 @@ def can_be_annotated(workload: str) -> bool:
     return False
 
 
-def annotate_command(workload: str, run: str, cause: str = "TEXT", annotation: str = RETEST) -> str:
+def annotate_command(workload: str, run: str, cause: str = PLACEHOLDER, annotation: str = RETEST) -> str:
     """Return the kubectl command that records the cause of a workload's failure; empty if it cannot be annotated."""
     if not can_be_annotated(workload):
         return ""
     target = parse_group(workload)
     template = f"-n {{}} annotate {{}} {{}} --overwrite {annotation}={{}}"
     return kubectl(template, target.scope, target.kind, target.name, f"{run}: {cause}")
+
+
+def _levels_that_count(target: Target) -> Iterator[Level]:
+    """Yield an object and its owners. A pod template counts like its object, since many charts annotate only that."""
+    own = Level(target.kind, target.name, target.labels)
+    for level in (own, *target.levels):
+        if _counts_on(own if level.kind == "PodTemplate" else level, target.group):
+            yield level
 
 
 def _counts_on(level: Level, workload: str) -> bool:

@@ -8,13 +8,13 @@ from enum import StrEnum
 from typing import Literal
 
 from simian_army.core.evidence.retests import RetestState
-from simian_army.core.model.owner_retests import ANALYSED, RETEST
+from simian_army.core.model.owner_retests import ANALYSED, PLACEHOLDER, RETEST
 from simian_army.core.util.times import TimeForm, format_time
 from simian_army.core.util.values import Value
 from simian_army.results.base.explanation import Advice
 from simian_army.results.explain.owner_annotations import annotate_command
 
-type ValueProblem = Literal["no cause", "no failure", "other run", "closed"]
+type ValueProblem = Literal["no cause", "placeholder", "no failure", "other run", "closed"]
 
 
 class RetestStage(StrEnum):
@@ -22,7 +22,9 @@ class RetestStage(StrEnum):
 
     RECEIVED = "received"  # the leader has not recorded the annotation yet
     RUNNING = "running"
+    WITHDRAWN = "withdrawn"  # the annotation was removed before its retest
     SCHEDULED = "scheduled"
+    QUEUED = "queued"  # it is ready, but too far back for a prediction
     WAITS_FOR_ROLLOUT = "waits-for-rollout"
     WAITS_FOR_OTHERS = "waits-for-others"
     DENIED = "denied"
@@ -36,11 +38,15 @@ class RetestStage(StrEnum):
     NO_FAILURE = "no-failure"
 
 
+SPARED_STAGES = (RetestStage.WITHDRAWN, RetestStage.WAITS_FOR_ROLLOUT)
+"""The stages in which scheduled faults spare the workload."""
+
+
 class RetestStatus(Value, omit_defaults=True):
     """The state of a workload's retest. It has no free text, so a namespace's summary can include it.
 
     - ``run``: the latest failed run, which an annotation must name. ``failed_run``: the one that ``stage`` is about.
-    - ``monkey``: the monkey that failed. ``earliest``: when it may retest, if the stage is ``SCHEDULED``.
+    - ``monkey``: the monkey that retests it. ``earliest``: when it may do so, if the stage is ``SCHEDULED``.
     - ``guard``: the guard that denies the retest or, if it is ``SCHEDULED``, that denied its last attempt.
     - ``retest_run``: the run of that attempt, or the one that is running or left the failure open.
     - ``left_open``: why that run did not close the failure.
@@ -61,6 +67,11 @@ class RetestStatus(Value, omit_defaults=True):
 _TEXTS: Mapping[RetestStage, str] = {
     RetestStage.RECEIVED: "The annotation is set, and the agent will record it within a minute",
     RetestStage.RUNNING: "Run {retest_run} is retesting the failure, or is waiting for approval to do so",
+    RetestStage.WITHDRAWN: (
+        "The request for a retest was removed before it was used, so scheduled faults spare the workload. Restore the "
+        "annotation with the fix, or record a new cause"
+    ),
+    RetestStage.QUEUED: "The retest is requested, and {monkey} will run it after the earlier requests",
     RetestStage.SCHEDULED: "The retest is requested, and {monkey} will run it on {earliest} at the earliest",
     RetestStage.WAITS_FOR_ROLLOUT: "The retest waits until the workload has rolled out and all its pods are ready",
     RetestStage.WAITS_FOR_OTHERS: "The retest waits until another workload that failed with this one is analysed",
@@ -96,13 +107,14 @@ _LEFT_OPEN: Mapping[RetestState | None, str] = {
 
 _PROBLEMS: Mapping[ValueProblem, str] = {
     "no cause": "it does not have the form 'RUN: CAUSE'",
+    "placeholder": f"{PLACEHOLDER} is only a placeholder; replace it with the cause of the failure",
     "no failure": "the workload has no failure that is open or blocks it",
     "other run": "it does not name the workload's latest failed run, {run}",
     "closed": "the failure that it names has been closed",
 }
 
 
-def retest_advice(workload: str, status: RetestStatus, cause: str = "TEXT") -> Advice | None:
+def retest_advice(workload: str, status: RetestStatus, cause: str = PLACEHOLDER) -> Advice | None:
     """Return the owner's next step, or what the retest is waiting for. Its command needs only the ``edit`` role."""
     if status.stage is RetestStage.NO_FAILURE:
         return None
@@ -117,7 +129,7 @@ def retest_advice(workload: str, status: RetestStatus, cause: str = "TEXT") -> A
         retest_run=status.retest_run,
         left_open=_LEFT_OPEN.get(status.left_open),
     )
-    if status.stage in (RetestStage.NOT_REQUESTED, RetestStage.LEFT_OPEN):
+    if status.stage in (RetestStage.NOT_REQUESTED, RetestStage.LEFT_OPEN, RetestStage.WITHDRAWN):
         return Advice(text, annotate_command(workload, status.run, cause))
     if status.stage is RetestStage.AWAITS_ANALYSIS:
         return Advice(text, annotate_command(workload, status.run, cause, ANALYSED))

@@ -5,6 +5,7 @@ from __future__ import annotations
 from collections.abc import Iterator, Sequence
 
 from simian_army.core.events.event import AuditEvent, Phase, owners_by_workload
+from simian_army.core.events.payloads.findings import WriteOffData
 from simian_army.core.events.payloads.results import OutcomeData
 from simian_army.core.events.payloads.runs import RunData
 from simian_army.core.evidence.retests import Retest
@@ -16,7 +17,7 @@ from simian_army.results.base.phrases import short_names
 from simian_army.results.base.result import sentence
 from simian_army.results.explain.outcomes import workload_results
 from simian_army.results.explain.retest_status import RetestStage, RetestStatus, retest_advice
-from simian_army.results.fleet.retest_requests import OwnersFailures
+from simian_army.results.fleet.retest_requests import OwnersFailures, was_interrupted
 from simian_army.results.runs.closures import closed_by, closed_workloads, why_left_open
 from simian_army.results.runs.failures import WRITTEN_OFF, read_open_failures
 
@@ -74,7 +75,9 @@ def read_updates(ledger: SqlLedger, event: AuditEvent) -> Iterator[FailureUpdate
 def _closure(failed: AuditEvent, workload: str, event: AuditEvent) -> FailureUpdate:
     headline = f"The failure of {short_names(workload)} in run {failed.run} is closed."
     if event.phase is not Phase.JUDGED:
-        note = "An operator wrote off the route or probe that had failed, so this is not a pass."
+        is_deleted = WriteOffData.of(event).route == workload
+        subject = "The workload was deleted and" if is_deleted else "The route or probe that had failed was"
+        note = f"{subject} written off, so this is not a pass."
         return FailureUpdate(workload, failed, event, "written off", Explanation(headline, notes=(note,)))
 
     retests = workload_results(event)[workload].retests or ()
@@ -96,6 +99,8 @@ def _read_left_open(ledger: SqlLedger, judged: AuditEvent) -> Iterator[FailureUp
         return
     outcomes = list(ledger.query(run=judged.run, phase=Phase.JUDGED))
     if outcomes[-1].seq != judged.seq or any(intent.run == judged.run for intent, _ in ledger.without_outcome()):
+        return
+    if was_interrupted(ledger, outcomes):  # a request still stands, so its owner has nothing to do
         return
 
     open_failures = read_open_failures(ledger, OutcomeData.of(judged).cluster, embedded=judged.embedded)

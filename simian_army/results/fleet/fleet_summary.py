@@ -12,7 +12,8 @@ from simian_army.core.model.entities import Halt
 from simian_army.core.util.printed_commands import simian
 from simian_army.core.util.text import counted, join_first
 from simian_army.core.util.times import TimeForm, format_time
-from simian_army.core.util.values import Value
+from simian_army.core.util.values import Value, replace
+from simian_army.results.base.advice import to_write_off
 from simian_army.results.base.explanation import Advice, Explanation
 from simian_army.results.base.phrases import describe_halt, name_list
 from simian_army.results.runs.failures import WorkloadFailure
@@ -71,7 +72,12 @@ class FailureRow(Value):
     @property
     def explanation(self) -> Explanation:
         """The failure's explanation, with the steps that are still to be done."""
-        return self.failure.explanation if self.is_deleted else self.failure.progress
+        failure = self.failure
+        if not self.is_deleted:
+            return failure.progress
+        if not failure.analyse_command:  # a resilience test found it, which blocks nothing
+            return failure.explanation
+        return replace(failure.explanation, next=(to_write_off(failure.run, failure.workload),))
 
     @property
     def cause(self) -> str:

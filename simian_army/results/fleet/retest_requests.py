@@ -5,34 +5,51 @@ A request is an analysis that came from the annotation ``RETEST``. It covers all
 
 from __future__ import annotations
 
-from collections.abc import Collection, Iterable, Mapping, Sequence
+from collections.abc import Collection, Mapping, Sequence
 from datetime import datetime
 
 from simian_army.core.events.approvals import pending_approvals
 from simian_army.core.events.attempts import Attempt
 from simian_army.core.events.backends import Ledger
-from simian_army.core.events.event import AuditEvent, Phase, Run
-from simian_army.core.events.payloads.faults import CheckedData
+from simian_army.core.events.event import NO_RUN, AuditEvent, Phase, Run
+from simian_army.core.events.payloads.faults import CheckedData, EndData
 from simian_army.core.events.payloads.results import AnalysisData, OutcomeData
 from simian_army.core.events.payloads.runs import RunData, SummaryData
-from simian_army.core.model.owner_retests import RETEST, RequestedRetest
+from simian_army.core.model.owner_retests import PLACEHOLDER, RETEST
+from simian_army.core.model.reasons import Code
 from simian_army.core.util.grouping import group_by
 from simian_army.core.util.values import Value, replace
+from simian_army.results.explain.outcomes import outcome_kind
 from simian_army.results.explain.owner_annotations import OwnerAnnotation, can_be_annotated
 from simian_army.results.explain.retest_status import RetestStage, RetestStatus, ValueProblem
+from simian_army.results.fleet.analyses import NO_AUTHOR
 from simian_army.results.runs.closures import why_left_open
-from simian_army.results.runs.failures import OpenFailure, dependency_of
+from simian_army.results.runs.failures import OpenFailure, dependency_of, without_revised
+
+INTERRUPTIONS = (Code.HALTED, Code.HALT_UNKNOWN, Code.SHUTDOWN, Code.LEASE_LOST, Code.BY_WATCHDOG, Code.WATCHDOG_LOST)
+"""The reasons for a fault's early end that are ours, rather than the workload's."""
 
 
 class RetestRequest(Value):
-    """The request to retest a workload's ``failure``. ``queued`` is the row of the request, or of its last attempt.
+    """The request to retest a workload's ``failures`` in one run.
 
-    The ``status`` is ``SCHEDULED`` unless the ledger alone shows that the retest cannot start.
+    - ``queued``: the row of the request, or of its last attempt.
+    - ``status``: ``SCHEDULED``, unless the ledger alone shows that the retest cannot start.
+    - ``digest``: identifies the annotation's value. ``has_later_cause``: another analysis has followed it.
+    - ``tried``: the time of its last attempt, which may have been a dry run.
     """
 
-    failure: OpenFailure
+    failures: Sequence[OpenFailure]
     queued: int
     status: RetestStatus
+    digest: str
+    has_later_cause: bool
+    tried: datetime
+
+    @property
+    def failure(self) -> OpenFailure:
+        """The latest of the ``failures``."""
+        return self.failures[-1]
 
     @property
     def key(self) -> tuple[str, str]:
@@ -64,7 +81,7 @@ class OwnersFailures(Value):
 
 
 def read_requests(
-    ledger: Ledger, failures: OwnersFailures, analyses: Iterable[AuditEvent], now: datetime
+    ledger: Ledger, failures: OwnersFailures, analyses: Sequence[AuditEvent], now: datetime
 ) -> list[RetestRequest]:
     """Return a request for each failed run and workload that one covers, the oldest first.
 
@@ -74,20 +91,35 @@ def read_requests(
         LedgerError: the ledger cannot be read.
     """
     asked = {AnalysisData.of(event).workload: event for event in analyses if is_request(event)}
+    by_run = group_by(failures.still_open, lambda each: (each.judged.run, each.workload))
+    covered = [each for (_, name), each in by_run.items() if name in asked and asked[name].seq > each[-1].judged.seq]
+    if not covered:
+        return []
     unfinished = {intent.run for intent, _ in ledger.without_outcome()}
     unfinished.update(pending.run.id for pending in pending_approvals(ledger, now))
     blocked = {(block.run, block.target) for block in failures.blocks}
+    all_attempts = _read_attempts(ledger, min(asked[in_run[-1].workload].seq for in_run in covered))
+    causes = _latest_causes(analyses)
 
     requests = list[RetestRequest]()
-    for (_, workload), in_run in group_by(failures.still_open, lambda each: (each.judged.run, each.workload)).items():
+    for in_run in covered:
         failure = in_run[-1]
-        if workload in asked and asked[workload].seq > failure.judged.seq:
-            attempts = _read_attempts(ledger, failure, asked[workload].seq)
-            status = _read_status(ledger, failure, [each for each in attempts if not each.dry_run], unfinished)
-            is_blocked = any((each.judged.run, each.judged.target) in blocked for each in in_run)
-            if is_blocked and status.stage is RetestStage.SCHEDULED:
-                status = replace(status, stage=RetestStage.WAITS_FOR_OTHERS)
-            requests.append(RetestRequest(failure, (asked[workload], *attempts)[-1].seq, status))
+        analysis = asked[failure.workload]
+        attempts = [each for each in all_attempts.get(failure.workload, ()) if each.seq > analysis.seq]
+        status = _read_status(ledger, failure, [each for each in attempts if not each.dry_run], unfinished)
+        is_blocked = any((each.judged.run, each.judged.target) in blocked for each in in_run)
+        if is_blocked and status.stage is RetestStage.SCHEDULED:
+            status = replace(status, stage=RetestStage.WAITS_FOR_OTHERS)
+        latest_cause = max(causes.get((analysis.run, name), 0) for name in ("", failure.workload))
+        request = RetestRequest(
+            in_run,
+            queued=(analysis, *attempts)[-1].seq,
+            status=status,
+            digest=AnalysisData.of(analysis).digest,
+            has_later_cause=latest_cause > analysis.seq,
+            tried=RunData.of(attempts[-1]).at if attempts else NO_RUN.at,
+        )
+        requests.append(request)
     # A workload's latest failure comes first, because its retest often closes the earlier ones too.
     return sorted(requests, key=lambda request: (request.queued, -request.failure.judged.seq))
 
@@ -97,13 +129,9 @@ def is_request(analysis: AuditEvent) -> bool:
     return AnalysisData.of(analysis).annotation == RETEST
 
 
-def read_requested_retest(ledger: Ledger, run: str) -> RequestedRetest | None:
-    """Return the failure that a run repeats at its owner's request, if it does.
-
-    Raises:
-        LedgerError: the ledger cannot be read.
-    """
-    return next((RunData.of(event).retest for event in ledger.query(run=run, phase=Phase.FIRED)), None)
+def recorded_digests(analyses: Sequence[AuditEvent]) -> set[str]:
+    """Return the digests of the annotations from which these analyses came."""
+    return {AnalysisData.of(analysis).digest for analysis in analyses}
 
 
 def find_problem(annotation: OwnerAnnotation, runs: Sequence[Run]) -> ValueProblem | None:
@@ -112,6 +140,8 @@ def find_problem(annotation: OwnerAnnotation, runs: Sequence[Run]) -> ValueProbl
         return "no failure"
     if not annotation.cause:
         return "no cause"
+    if annotation.cause == PLACEHOLDER:
+        return "placeholder"
     return None if annotation.run == runs[-1].id else "other run"
 
 
@@ -124,15 +154,19 @@ def find_statuses(
     """Return the status of each workload that has a failure or an annotation. ``requests`` is by run and workload."""
     failed_runs = failures.failed_runs()
     annotated = group_by(annotations, lambda annotation: annotation.workload)
+    recorded = recorded_digests(analyses)
     statuses = {}
     for workload in (*failed_runs, *annotated):
         runs = failed_runs.get(workload, ())
         status = _most_urgent(workload, runs, failures, requests)
         is_idle = status.stage in (RetestStage.NOT_REQUESTED, RetestStage.AWAITS_ANALYSIS, RetestStage.NO_FAILURE)
         ignored = dict[str, ValueProblem]()
+        working = {each.key for each in annotated.get(workload, ()) if not find_problem(each, runs)}
         for annotation in annotated.get(workload, ()):
             problem = find_problem(annotation, runs)
-            is_new = not annotation.is_recorded(analyses)
+            is_new = annotation.digest not in recorded
+            if problem and annotation.key in working:  # as when the pod template still has an earlier value
+                continue
             if not (runs or is_new):
                 ignored[annotation.key] = "closed"
             elif problem and (is_new or is_idle):
@@ -156,11 +190,19 @@ def _most_urgent(
     return min(statuses, key=lambda status: list(RetestStage).index(status.stage))
 
 
-def _read_attempts(ledger: Ledger, failure: OpenFailure, after: int) -> list[AuditEvent]:
-    """Return the FIRED events of the runs that the failed monkey has given to the workload since the row ``after``."""
-    fired = {"phase": Phase.FIRED, "entry": failure.judged.entry}
-    runs = ledger.read(fired, after=after, json=f'"{failure.workload}"')
-    return [event for event in runs if (retest := RunData.of(event).retest) and retest.workload == failure.workload]
+def _latest_causes(analyses: Sequence[AuditEvent]) -> dict[tuple[str, str], int]:
+    """Return the row of the latest cause that a person recorded, by run and workload. A whole run's has no workload."""
+    recorded = ((event, AnalysisData.of(event)) for event in analyses)
+    return {(event.run, data.workload): event.seq for event, data in recorded if data.author != NO_AUTHOR}
+
+
+def _read_attempts(ledger: Ledger, after: int) -> Mapping[str, Sequence[AuditEvent]]:
+    """Return the FIRED events of each workload's requested retests since the row ``after``."""
+    attempts = dict[str, list[AuditEvent]]()
+    for fired in ledger.read({"phase": Phase.FIRED}, after=after, json='"retest":'):
+        if retest := RunData.of(fired).retest:
+            attempts.setdefault(retest.workload, []).append(fired)
+    return attempts
 
 
 def _read_status(
@@ -173,8 +215,9 @@ def _read_status(
     for attempt in attempts:
         if attempt.run in unfinished:
             return replace(status, stage=RetestStage.RUNNING, retest_run=attempt.run)
-        if attempt.run in judged and _has_retested(failure, attempt, judged[attempt.run]):
-            left_open = why_left_open(run, failure.workload, judged[attempt.run]).state
+        outcomes = judged.get(attempt.run)
+        if outcomes and _has_retested(failure, attempt, outcomes) and not was_interrupted(ledger, outcomes):
+            left_open = why_left_open(run, failure.workload, outcomes).state
             return replace(status, stage=RetestStage.LEFT_OPEN, retest_run=attempt.run, left_open=left_open)
 
     for denied in ledger.query(run=attempts[-1].run, phase=Phase.DENIED) if attempts else ():
@@ -182,6 +225,22 @@ def _read_status(
         if guards := [*SummaryData.of(denied).denied_by, *after_approval]:
             return replace(status, retest_run=denied.run, guard=guards[0])
     return status
+
+
+def was_interrupted(ledger: Ledger, outcomes: Sequence[AuditEvent]) -> bool:
+    """Return True if a halt or our own restart made a run inconclusive. Such a retest does not use its request up.
+
+    Raises:
+        LedgerError: the ledger cannot be read.
+    """
+    final = without_revised(outcomes)
+    kinds = set(map(outcome_kind, final))
+    if "failed" in kinds or "inconclusive" not in kinds:
+        return False
+    if any(OutcomeData.of(judged).was_interrupted for judged in final):
+        return True
+    reverts = ledger.query(run=final[0].run, phase=Phase.REVERTED)
+    return any(EndData.of(revert).why.code in INTERRUPTIONS for revert in reverts)
 
 
 def _has_retested(failure: OpenFailure, attempt: AuditEvent, outcomes: Sequence[AuditEvent]) -> bool:

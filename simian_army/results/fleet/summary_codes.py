@@ -26,7 +26,7 @@ STEP_TEXTS: Mapping[str, str] = {
     "measurement": "the run could not measure any caller; each needs the latency label and a route",
     "approval": "the fault was not approved",
     "namespace": "the fault of a GameDay object would have affected another namespace",
-    "retest-wait": "a workload that awaits its retest was still rolling out, or had pods that were not ready",
+    "retest-wait": "a failed workload's fix was still rolling out, or its request for a retest had been removed",
     "applies": "the monkey's faults do not apply to the workload",
     "present": "the target was deleted before the fault began",
     "platform": "a request to the API server failed",

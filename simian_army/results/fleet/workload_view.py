@@ -15,7 +15,7 @@ from simian_army.core.model.resilience.names import TEST_POD
 from simian_army.core.util.values import Value, replace
 from simian_army.results.base.explanation import Advice
 from simian_army.results.base.phrases import describe_halt, short_names
-from simian_army.results.explain.retest_status import RetestStage, RetestStatus, retest_advice
+from simian_army.results.explain.retest_status import SPARED_STAGES, RetestStage, RetestStatus, retest_advice
 from simian_army.results.fleet import summary_codes as codes
 from simian_army.results.fleet.namespace_summary import Consent, Denial, PastFault, PendingFault, Plan, Role
 from simian_army.results.fleet.workload_faults import WorkloadFault
@@ -270,7 +270,7 @@ def _is_lifted(denial: Denial, workload: str, records: FleetRecords, *, is_halte
         codes.BLOCKED: any(workload in (attempt.group, *attempt.blocked) for attempt in failed),
         codes.HALTED: is_halted,
         codes.STUCK: any(attempt.open and attempt.phase is Phase.STUCK for attempt in records.attempts),
-        "retest-wait": retest is not None and retest.stage is RetestStage.WAITS_FOR_ROLLOUT,
+        "retest-wait": retest is not None and retest.stage in SPARED_STAGES,
     }
     return not all(still_holds.get(code, True) for code in denial.codes)
 
@@ -293,6 +293,13 @@ def _with_records(plan: MonkeyPlan, workload: str, records: FleetRecords, *, is_
 
     if is_halted:
         return replace(plan, code=codes.HALTED, reason="fault injection is halted")
+    return _with_next_run(plan, records.retests.get(workload), records)
+
+
+def _with_next_run(plan: MonkeyPlan, retest: RetestStatus | None, records: FleetRecords) -> MonkeyPlan:
+    """Add an eligible plan's next run, or else why its scheduled runs spare the workload."""
+    if retest and retest.stage is RetestStage.WITHDRAWN and plan.faults != (TEST_POD,):
+        return replace(plan, code="retest-wait", reason="its request for a retest was removed before it was used")
     if pause := records.pauses.get(plan.monkey):
         return replace(plan, code=codes.PAUSED, reason=f"fault injection is paused, because {pause}")
     follows_rollouts = plan.monkey in records.after_rollouts

@@ -54,7 +54,7 @@ def test_analysed_unblocks_the_release_but_requests_no_retest(leader: Leader) ->
     leader.annotate("failed: wrong tag", key=ANALYSED)
     assert simian(leader.shop, "ready", "shop/web").returncode == 0
     assert leader.status().stage is RetestStage.NOT_REQUESTED
-    assert leader.run_next() == ""
+    assert leader.run_retests() == []
 
 
 def test_value_covers_the_workloads_earlier_failures_only(leader: Leader) -> None:
@@ -64,6 +64,34 @@ def test_value_covers_the_workloads_earlier_failures_only(leader: Leader) -> Non
     leader.annotate("latest: wrong tag")
     assert leader.blocked() == {CART}
     assert {analysis.workload for analysis in leader.analyses()} == {WEB}
+
+
+def test_placeholder_is_not_recorded_by_the_command(leader: Leader) -> None:
+    leader.record_failure("failed")
+    assert simian(leader.shop, "analyse", "failed", "--cause", "TEXT").returncode == 2
+    assert leader.blocked() == {WEB}
+
+
+def test_value_counts_on_the_pod_template(leader: Leader) -> None:
+    leader.record_failure("failed")
+    leader.annotate("earlier: a value that was left on the Deployment")
+    template = {"metadata": {"annotations": {RETEST: "failed: wrong tag"}}}
+    leader.shop.change("Deployment", "web", {"spec": {"template": template}})
+    assert leader.shop.server.settle(BUSY)
+    leader.agent.failures.run_once()
+    assert leader.blocked() == set()
+    assert leader.status().stage is RetestStage.SCHEDULED
+    assert leader.status().ignored == {}
+
+
+def test_values_of_one_run_are_recorded_together(leader: Leader) -> None:
+    leader.record_failure("shared", "checkout", callers=("web", "cart", "search"))
+    for name in ("web", "cart"):
+        for key in (ANALYSED, RETEST):
+            leader.shop.annotate("Deployment", name, key, "shared: no timeout")
+    leader.agent.failures.run_once()
+    assert leader.blocked() == {SEARCH}
+    assert sorted(group for analysis in leader.analyses() for group in analysis.groups) == [CART, WEB]
 
 
 def test_each_distinct_value_is_recorded_once(leader: Leader) -> None:
@@ -106,6 +134,7 @@ def test_cause_is_one_short_printable_line(leader: Leader) -> None:
         ("latest", "no cause"),
         ("latest:  ", "no cause"),
         ("", "no cause"),
+        ("latest: TEXT", "placeholder"),
         ("first: wrong tag", "other run"),
         ("theirs: wrong tag", "other run"),
     ],

@@ -66,7 +66,7 @@ def test_failure_and_its_fix_share_an_id(shop: Shop, to: Recipients) -> None:
     with notifying(shop) as leader:
         run = run_that_fails(shop, leader.app)
         leader.annotate(f"{run}: the node was full")
-        retest = leader.start_next()
+        retest = leader.start_retest()
         finish(leader.app)
 
     opened, closed = to.tickets.got
@@ -89,9 +89,10 @@ def test_retest_that_leaves_the_failure_open_says_why_once(shop: Shop, to: Recip
         leader.record_failure("earlier", "web", callers=("cart",))
         leader.record_failure("failed", "web", callers=("cart",))  # in fact, cart does not call web
         leader.annotate("failed: fixed", "cart")
-        leader.run_next()
+        leader.run_retests()
         step = retest_advice("shop/Deployment/cart", leader.status("cart"))
-        leader.run_next()  # a random fault, which nobody asked to close anything
+        leader.start_next()  # a random fault, which nobody asked to close anything
+        finish(leader.app)
 
     (ticket,) = [each for each in to.tickets.got if each["result"] == "still open"]
     assert ticket["id"] == "test/failed/shop/Deployment/cart"
@@ -106,7 +107,7 @@ def test_retest_that_fails_again_is_reported_only_as_a_new_failure(shop: Shop, t
     with notifying(shop) as leader:
         leader.annotate(f"{leader.record_failure('first')}: fixed")
         shop.change("Node", "node-a", {"spec": {"unschedulable": True}})
-        second = leader.start_next()
+        second = leader.start_retest()
         leader.app.fault_holder.tick()
         skip_time(shop, leader.app, 301)
         result(leader.app, second)

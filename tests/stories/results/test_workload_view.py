@@ -118,7 +118,7 @@ def retest(shop: Shop, app: App, name: str, callers: tuple[str, ...] = ()) -> st
     app.context.ledger.append(app.context.event_factory.create(Phase.FIRED, Run("failed", "pods", NOON, "")))
     run = leader.record_failure("failed", callers=callers)
     leader.annotate(f"{run}: a private cause", name)
-    leader.run_next()
+    leader.run_retests()
     return_to_the_present(shop, app)
     return run
 

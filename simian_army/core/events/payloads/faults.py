@@ -126,6 +126,7 @@ class IntentData(FaultData):
     - ``spare``: the kubectl command that stops the fault or excludes its workload from faults.
     - ``restart_limit``: the seconds allowed for each of the two restarts of the callers. ``hold`` includes both.
     - ``is_restart``: True for an eviction that restarts such a caller.
+    - ``is_retest``: True if a workload's owner requested the run.
     - ``callers``: the known callers of a latency, route or partition fault.
     - ``indirect_callers``: the workloads that call those callers, each with the next workload on its path.
     - ``sizes``, ``left_running``, ``memberships``: see ``Fault``.
@@ -167,6 +168,7 @@ class IntentData(FaultData):
     spare: str = text("spare", optional=True)
     restart_limit: float = stored("restart_limit", (int, float), 0.0, optional=True)
     is_restart: bool = flag("is_restart", optional=True)
+    is_retest: bool = flag("is_retest", optional=True)
     callers: Sequence[Caller] = values("callers", tuple[Caller, ...], ())
     indirect_callers: Mapping[str, str] = values("indirect_callers", dict[str, str], NO_KEYS)
     sizes: Mapping[str, int] = values("sizes", dict[str, int], NO_KEYS)
@@ -203,6 +205,7 @@ class AttemptKeys(TypedDict, total=False):
     platform: Any
     is_test: Any
     is_restart: Any
+    is_retest: Any
     target: Any
     group: Any
     scope: Any

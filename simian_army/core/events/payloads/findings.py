@@ -81,7 +81,8 @@ class ReferenceData(FindingData):
 class WriteOffData(FindingData):
     """The payload of a FOUND event that writes off a ``route`` which failed under the ``fault`` with this ID.
 
-    ``closed`` names the workloads whose failure this closes, because this was their only failed route.
+    ``closed`` names the workloads whose failure this closes, because this was their only failed route. If a
+    deleted workload is written off, ``route`` is that workload's name.
     """
 
     fault: str = text("fault")

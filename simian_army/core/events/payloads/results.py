@@ -77,6 +77,7 @@ class OutcomeData(EventData):
       ``FaultVerdict``.
     - ``route_uses``: the workloads that each caller's route was seen to use, by its name.
     - ``awaits_probes``: a game day will replace this outcome with one that includes its own probes.
+    - ``was_interrupted``: a halt or a restart disturbed this retest of an earlier failure.
     - ``previous``: the outcome that this one revises; empty if there is none, or if that one awaited probes.
     """
 
@@ -111,6 +112,7 @@ class OutcomeData(EventData):
     unproven_routes: Sequence[str] = texts("unproven_routes", optional=True)
     route_uses: Mapping[str, Sequence[str]] = values("route_uses", dict[str, list[str]], NO_KEYS)
     awaits_probes: bool = flag("awaits_probes", optional=True)
+    was_interrupted: bool = flag("interrupted", optional=True)
     previous: str = text("previous", optional=True)
 
     @property
