@@ -327,6 +327,7 @@ def test_our_own_interruption_does_not_use_the_request_up(shop: Shop, interrupti
             result(leader.app, retest)
             assert simian(shop, "resume", "--reason", "it is over").returncode == 0
         else:
+            leader.app.fault_holder.start()
             leader.app.fault_holder.stop(agent.GRACE, "the agent was stopped", has_successor=True)
     with leading(shop) as leader:
         leader.app.recovery.recover()

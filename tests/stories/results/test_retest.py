@@ -175,7 +175,7 @@ def test_route_that_cannot_be_measured_stops_the_retest(shop: Shop) -> None:
 @pytest.mark.parametrize(
     ("changed", "reason"),
     [
-        (monkey("other", "pod-delete"), "no monkey named pods"),
+        (monkey("other", "pod-evict"), "pods no longer exists"),
         (monkey("pods", "pod-evict"), "not configured to inject pod-delete"),
         (monkey("pods", "pod-delete", select="{labels: app=checkout}"), "no longer finds"),
     ],
