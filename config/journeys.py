@@ -59,10 +59,16 @@ def _template(value: object) -> Template:
     return Template(text, getattr(value, "secrets", None))
 
 
+def _check_field_names(fields: Mapping[str, object]) -> Mapping[str, object]:
+    if name := next((name for name in fields if name in ("true", "false")), ""):
+        raise ValueError(f"a field is named {name}; Helm reads y, n, on and off like that, so put its name in quotes")
+    return fields
+
+
 def _json_body(value: object) -> object:
     """Return a JSON value with a ``Template`` in place of each string."""
     if isinstance(value, Mapping):
-        return {str(key): _json_body(item) for key, item in value.items()}
+        return {str(key): _json_body(item) for key, item in _check_field_names(value).items()}
     if isinstance(value, list):
         return list(map(_json_body, value))
     if isinstance(value, float) and not isfinite(value):
@@ -160,6 +166,18 @@ class StepSection(Section):
     @classmethod
     def _expand(cls, values: object) -> object:
         return {"request": values} if isinstance(values, str) else values
+
+    @field_validator("contains", mode="before")
+    @classmethod
+    def _check_expected_text(cls, value: object) -> object:
+        if value in (None, ""):
+            raise ValueError("is empty, so any response would pass: set a value, or remove the key")
+        return value
+
+    @field_validator("form", mode="before")
+    @classmethod
+    def _check_form(cls, value: object) -> object:
+        return _check_field_names(value) if isinstance(value, Mapping) else value
 
     @field_validator("headers")
     @classmethod

@@ -96,19 +96,20 @@ class Visit:
         if name := next((name for name, text in headers.items() if not (text.isascii() and text.isprintable())), ""):
             raise _StepError(f"was not sent, because its header {name} would have invalid characters")
 
+        server = urlsplit(self._url)
+        origin = f"{server.scheme}://{headers.pop('Host', server.netloc)}"
         body = None
         if step.form is not None:
             body = urlencode({name: self._fill(value) for name, value in step.form.items()}).encode()
             headers.setdefault("Content-Type", FORM)
+            headers.setdefault("Origin", origin)  # as a browser does; over HTTPS, Django rejects a form without it
         elif step.json is not None:
             body = json.dumps(self._fill_json(step.json)).encode()
             headers.setdefault("Content-Type", "application/json")
 
-        server = urlsplit(self._url)
-        host = headers.pop("Host", server.netloc)
         path = quote(step.path.fill(self._texts(), partial(quote, safe="")), safe=_PATH_CHARACTERS)
         try:
-            return Request(f"{server.scheme}://{host}{path}", body, headers, method=step.method)  # noqa: S310 - never opened
+            return Request(origin + path, body, headers, method=step.method)  # noqa: S310 - never opened
         except ValueError:
             raise _StepError("was not sent, because its header Host is invalid") from None
 

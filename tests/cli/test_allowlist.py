@@ -22,7 +22,7 @@ ADMINISTRATORS_COMMANDS = {
 ON_EVERY_COMMAND = {"config", "kube_context", "_context"}
 ADMINISTRATORS_PARAMETERS = {
     "analyse": {"route"},
-    "check": {"notify", "chart", "encoded"},
+    "check": {"notify", "journey", "chart", "encoded"},
     "conform": {"files"},
     "revert": {"force"},
 }

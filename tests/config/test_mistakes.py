@@ -73,6 +73,8 @@ MISTAKES = {
         ("['GET https://shop.example/']", "[0].request: must be a method and a path"),
         ("[PSOT /cart]", "[0].request: unknown method 'PSOT'; did you mean POST?"),
         ("['GET /{{id}}']", "[0].request: no earlier step captures 'id'; available: uuid"),
+        ("[{request: GET /, contains: }]", "[0].contains: is empty, so any response would pass"),
+        ("[{request: POST /, json: {x: 1, 'true': 2}}]", "[0].json: a field is named true; Helm reads y"),
         ("[{request: POST /, form: {}, json: {}}]", "[0].json: a request has only one body"),
         ("[{request: GET /, capture: {id: {regex: '('}}}]", "[0].capture.id.regex: is not a valid regular expression"),
         ("[{request: GET /, capture: {id: {json: '$.id'}}}]", "[0].capture.id.json: is not a valid JMESPath"),

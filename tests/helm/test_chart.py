@@ -499,6 +499,16 @@ def test_a_pod_gets_only_the_environment_that_it_uses(helm: Helm) -> None:
     assert got == {"agent": set(names), "test": set(names), "watchdog": reverts, "leaver": reverts}
 
 
+def test_a_journey_keeps_its_variables_and_stays_out_of_the_watchdog(helm: Helm) -> None:
+    steps = ["GET /", {"request": "POST /cart/{{uuid}}", "json": {"card": "${env:CARD}"}}]
+    journeys = {"order": {"workload": "shop/web", "steps": steps}}
+    objects = helm.template({**config(journeys=journeys), "env": [{"name": "CARD", "value": "x"}]})
+    (files,) = (each["data"] for each in of_kind(objects, "ConfigMap") if "revert.yaml" in each["data"])
+    assert yaml.safe_load(files["simian.yaml"])["journeys"] == journeys
+    assert "journeys" not in files["revert.yaml"]
+    assert "CARD" not in str(pods(objects)["watchdog"])
+
+
 def test_the_notes_name_faults_whose_permissions_are_as_good_as_cluster_admin(helm: Helm) -> None:
     monkeys = [{**MONKEY, "name": fault, "with": {"fault": fault}} for fault in ("scale-down", "pod-evict")]
     warning = "The permissions for scale-down are granted in all namespaces, which is equivalent to cluster-admin"

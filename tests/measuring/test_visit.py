@@ -81,9 +81,10 @@ def test_a_redirect_within_the_origin_is_followed(visit, status, method, content
     redirect = Reply(
         status, headers={"Location": "http://shop.example:80/done", "Set-Cookie": "a=1; Domain=shop.example"}
     )
-    result, (_, followed) = visit([step], [redirect, Reply(200, "Thanks")])
+    result, (posted, followed) = visit([step], [redirect, Reply(200, "Thanks")])
     assert result.fine
     assert (followed.method, followed.path, followed.content) == (method, "/done", content)
+    assert posted.headers["origin"] == "http://shop.example"
     assert followed.headers["host"] == "shop.example"
     assert followed.headers["cookie"] == "a=1"
 

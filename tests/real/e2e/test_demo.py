@@ -41,11 +41,12 @@ def test_the_demo_shows_faults_reverts_a_denial_and_a_complete_log_on_one_screen
         "after       a request through proxy",
         "shop/web: no readiness probe",
         "stopped     123456789012/",
+        "step 2 (POST /order) returned 200",
         "events are intact",
     ):
         assert words in demo, demo
     assert demo.count("   reverted  ") == 3
-    assert len(demo.splitlines()) <= 50
+    assert len(demo.splitlines()) <= 55
 
 
 def test_the_demo_shows_a_failed_run_with_its_cause(demo: str) -> None:

@@ -89,7 +89,15 @@ def test_the_printed_commands_reach_its_agent_and_fail_without_its_kubeconfig(sa
     *commands, test = sandbox.printed(str(SIMIAN))
     tested = sandbox.paste(test)
     assert (tested.returncode, "(drops-requests-on-shutdown)" in tested.stdout) == (1, True), tested.stderr
-    assert [command.split()[1] for command in commands] == ["once", "once", "once", "why", "status"]
+    assert [command.split()[1] for command in commands] == [
+        "once",
+        "once",
+        "once",
+        "check",
+        "coverage",
+        "why",
+        "status",
+    ]
     pods, slow, *reads = map(sandbox.paste, commands)
     for done in (pods, slow):  # a measurement is inconclusive if the machine stalls it
         assert done.returncode in (EXIT_CODES["passed"], EXIT_CODES["inconclusive"]), done.stderr + done.stdout
@@ -98,8 +106,9 @@ def test_the_printed_commands_reach_its_agent_and_fail_without_its_kubeconfig(sa
     assert re.search(r"(?s)in the agent.*injected +pod shop/web-", pods.stdout)
     assert re.search(r"(?s)in the agent.*reverted +proxy ", slow.stdout)
     assert "blocked-drain" in reads[0].stdout
+    assert "step 2 (POST /order) returned 200" in reads[1].stdout
 
-    elsewhere = run_simian(*commands[3].split()[1:], cwd=sandbox.folder, KUBECONFIG="/nowhere/at/all")
+    elsewhere = run_simian(*commands[5].split()[1:], cwd=sandbox.folder, KUBECONFIG="/nowhere/at/all")
     assert (elsewhere.returncode, "no kubeconfig" in elsewhere.stderr) == (2, True)
     assert all("--context simian-sandbox" in command for command in sandbox.printed("kubectl"))
 
