@@ -224,7 +224,7 @@ class JourneySection(Section):
     workload: str = Field(default="", description="Workload where the journey starts, such as `shop/frontend`.")
     url: Url | None = Field(default=None, description="Scheme, host and port. Defaults to the workload's Service.")
     steps: tuple[StepSection, ...] = Field(
-        max_length=MAX_STEPS, examples=["[GET /]"], description="Requests of one visit, in order."
+        max_length=MAX_STEPS, examples=["[GET /]"], description="Requests of one visit, in order; at most 20."
     )
     required: Names = Field(default=(), description="Workloads that the journey cannot work without.")
     optional: Names = Field(default=(), description="Workloads that the journey must work without.")

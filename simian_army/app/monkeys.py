@@ -57,6 +57,8 @@ def load_monkeys(loaded: LoadedConfig, seed: str, kinds: FaultKinds, platforms: 
             monkeys[section.name] = monkey = _load_monkey(section, settings.monkeys, kinds, platforms)
             if runs_tests(section.use):
                 monkeys[section.name] = replace(monkey, hold=settings.resilience.base_time_limit)
+            elif settings.journeys and section.traffic is None and monkey.plugin.needs.faults:  # on any platform
+                monkeys[section.name] = replace(monkey, measures=replace(monkey.measures, usual_traffic=True))
         except PluginError as error:
             disabled[section.name] = str(error)
             warn("disabled", monkey=section.name, why=str(error))

@@ -315,6 +315,8 @@ class RunMeasurements(Struct):
 
         stops_service = self.context.kinds.options[fault.kind].stops_service(fault.kind, fault.params)
         measures_target = measures.traffic if stops_service else measures.includes_targets
+        if target.platform != "kubernetes" and (journeys or not measures.traffic):  # it has no Service to measure
+            return [*(self.caller_traffic(run, fault) if measures.includes_callers else ()), *journeys]
         routes = list[RequestSource | Reason]()
         if measures_target and not criteria.stays_in_service:
             routes += self.context.find_traffic([target, *fault.others])

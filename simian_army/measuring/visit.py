@@ -81,7 +81,10 @@ class Visit:
 
     def _follow(self, step: JourneyStep, deadline: float) -> HttpResponse:
         """Send a step's request, follow its redirects, and return the last response."""
-        request = self._build(step)
+        try:
+            request = self._build(step)
+        except ValueError:  # its text could quote a secret
+            raise _StepError("was not sent, because it would have an invalid host or character") from None
         for _ in range(MAX_REDIRECTS + 1):
             response = self._send(request, deadline)
             status = response.status
@@ -108,10 +111,7 @@ class Visit:
             headers.setdefault("Content-Type", "application/json")
 
         path = quote(step.path.fill(self._texts(), partial(quote, safe="")), safe=_PATH_CHARACTERS)
-        try:
-            return Request(origin + path, body, headers, method=step.method)  # noqa: S310 - never opened
-        except ValueError:
-            raise _StepError("was not sent, because its header Host is invalid") from None
+        return Request(origin + path, body, headers, method=step.method)  # noqa: S310 - never opened
 
     def _send(self, request: Request, deadline: float) -> HttpResponse:
         self._cookies.add_cookie_header(request)
@@ -224,7 +224,7 @@ def _find(capture: Capture, text: str, *, is_html: bool) -> Any:
     if capture.json:
         try:
             value = jmespath.search(capture.json, json.loads(text))
-        except ValueError, RecursionError:
+        except ValueError, TypeError, RecursionError:
             return None
         return None if value == [] else value  # a filter without a match
 

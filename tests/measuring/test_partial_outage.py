@@ -22,6 +22,13 @@ def test_caller_may_lose_the_dead_pods_share(of_twenty, is_outage):
     assert has_outage(requests) is is_outage
 
 
+@pytest.mark.parametrize(("of_twenty", "is_outage"), [(16, False), (20, True)])
+def test_each_step_of_a_visit_may_meet_the_dead_pod(of_twenty, is_outage):
+    visits = [SentRequest(100 + number / 10, 5, has_failed=number % 20 < of_twenty) for number in range(450)]
+    verdict = judge_route(visits, RouteLimits("caller", HANG, steps=2), [FAULT], now=150)
+    assert (verdict.finding.state == "broken") is is_outage
+
+
 @pytest.mark.parametrize(("sent", "is_outage"), [(109, False), (111, True), (146, False)])
 def test_hung_request_counts_between_the_allowance_and_the_revert(sent, is_outage):
     assert has_outage([SentRequest(sent, None, has_failed=True, seconds=HANG)]) is is_outage

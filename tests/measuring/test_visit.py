@@ -120,12 +120,16 @@ def test_a_failed_step_ends_the_visit_and_reveals_nothing(visit, keys, reply, pr
     assert "/never" not in [request.path for request in requests]
 
 
-def test_a_captured_line_break_cannot_add_a_header(visit):
-    steps = [
-        {"request": "GET /", "capture": {"token": {"json": "token"}}},
-        {"request": "GET /", "headers": {"Authorization": "Bearer {{token}}"}},
-    ]
-    result, requests = visit(steps, [Reply(200, {"token": "a\r\nX-Admin: 1"}, JSON)])
+@pytest.mark.parametrize(
+    ("token", "step"),
+    [
+        ("a\r\nX-Admin: 1", {"request": "GET /", "headers": {"Authorization": "{{token}}"}}),
+        ("\ud800", "GET /{{token}}"),
+    ],
+)
+def test_a_value_that_cannot_be_sent_fails_the_step(visit, token, step):
+    steps = [{"request": "GET /", "capture": {"token": {"json": "token"}}}, step]
+    result, requests = visit(steps, [Reply(200, {"token": token}, JSON)])
     assert result.fine is False
     assert len(requests) == 1
 

@@ -99,6 +99,20 @@ def test_lost_orders_two_hops_away_fail_the_direct_caller(store):
     assert payment["pod_loss"]["state"] == "fails"
 
 
+def test_a_retest_needs_the_journey(store):
+    store.fragile = 10
+    store.run("inject", "pod-evict", "store/payment")
+    run = store.outcome().run
+    assert store.run("analyse", run, "--cause", "no retry").returncode == DONE
+
+    store.shop.configure()
+    assert store.run("inject", "--retest", run).returncode == REFUSED
+    store.configure()
+    assert store.run("inject", "--retest", run).returncode == DONE
+    (retest,) = OutcomeData.of(store.outcome()).results[BASKET].retests
+    assert retest.state == "closed"
+
+
 def table(store):
     return json.loads(store.run("coverage", "--journey", "order", "--json").stdout)
 
