@@ -17,7 +17,7 @@ ALLOWED: Mapping[str, tuple[str, ...]] = {
     "audit verify": ("hashes", "as_json"),
     "check": ("every", "as_json"),
     "conform": ("target", "namespace", "rule", "owner", "verbose", "fail_on", "form", "file", "as_json"),
-    "coverage": ("owner", "namespace", "dependency", "journey", "fail_under", "file", "verbose", "as_json"),
+    "coverage": ("owner", "namespace", "dependency", "journey", "fail_under", "measured", "file", "verbose", "as_json"),
     "day": ("order", "day_id", "step", "reason", "as_json"),
     "gameday": ("file", "from_step", "patience", "restart", *_RUN),
     "halt": ("reason", "as_json"),
