@@ -11,6 +11,7 @@ from simian_army.core.model.proxy_faults import RESTART_ADVICE, RESTARTED_ADVICE
 from simian_army.core.model.reasons import Code, Reason
 from simian_army.core.util.values import replace
 from simian_army.measuring.outages import WINDOW
+from simian_army.measuring.owner_limits import DEFAULT_TIMEOUT
 from simian_army.measuring.request_stream import RequestStream
 from simian_army.measuring.slow_requests import summarise_times
 from simian_army.measuring.timeline import FaultTimeline
@@ -111,8 +112,12 @@ def compare_requests(
     noticed = _after_lead_in(during, fault)
     after = _after(requests, fault)
     usual_times = sorted(request.took for request in baseline if request.took is not None)
+    limit_ms = 1000 * DEFAULT_TIMEOUT
+    is_usually_fast = max(usual_times, default=limit_ms) < limit_ms / 2
+    waits = [request for request in during if not request.has_failed and (request.took or 0) > limit_ms]
     return replace(
         probe,
+        long_waits=len(waits) if is_usually_fast else 0,
         shows_delay=_is_affected(baseline, noticed, after, fault),
         before_ms=_median(baseline),
         before_p90_ms=usual_times[ceil(len(usual_times) * 0.9) - 1] if usual_times else None,

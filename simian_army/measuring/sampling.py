@@ -479,8 +479,9 @@ class SteadyStateRecord(Struct):
         workload = self.streams[probe].source.group
         for stream in callers:
             route = with_requests(ProbeEvidence(stream.source.template.probe), stream, self.timelines.get(target))
-            # The verdict has the last word, so the first failed request is enough to let the fault continue.
-            if workload in stream.source.known_uses or route.failures or slowed_or_failed(route):
+            # The verdict has the last word. An owner's limits announce errors or waits, which may not show yet.
+            may_show_use = route.failures or route.timeout or route.tolerance or slowed_or_failed(route)
+            if may_show_use or workload in stream.source.known_uses:
                 return True
         return False
 

@@ -218,6 +218,7 @@ class ProbeEvidence(Value, omit_defaults=True):
     - ``limits``: what a configured probe accepts. ``caveat``: why it may have missed harm.
     - ``deflected``: the redirects and 429s after the baseline. ``only_redirects``: nothing else ever succeeded.
     - ``known_uses``: the workloads that a caller's route was known to use before the fault.
+    - ``long_waits``: the successful requests that exceeded the default timeout, on a route that is usually fast.
     - ``has_other_suspect``: it was disturbed, but a fault on another of its dependencies may have been the cause.
     """
 
@@ -253,6 +254,7 @@ class ProbeEvidence(Value, omit_defaults=True):
     path: CallPath | None = None
     known_uses: tuple[str, ...] = ()
     has_other_suspect: bool = False
+    long_waits: int = 0
 
     @property
     def recipient(self) -> str:

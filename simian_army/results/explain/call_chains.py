@@ -25,8 +25,8 @@ def chain_notes(evidence: FaultEvidence, owned: Collection[str] | None = None) -
             continue
         chain = [*route.path.chain, _last_link(evidence)]
         names = _short_names([name if owned is None or _is_neighbour(name, owned) else _OTHER for name in chain])
-        ownership = f", so its result counts for {names[-2]}" if route.path.stands_in_for else ""
-        notes.append(f"The route's calls lead {' → '.join(names)}{ownership}.")
+        ownership = f", so the route's result counts for {names[-2]}" if route.path.stands_in_for else ""
+        notes.append(f"The call chain is {' → '.join(names)}{ownership}.")
     return list(dict.fromkeys(notes))[:MOST_CHAINS]
 
 

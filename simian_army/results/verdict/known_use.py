@@ -18,6 +18,9 @@ from simian_army.results.verdict.routes import (
     with_role,
 )
 
+FEWEST_WAITS = 3
+"""So many long waits would have been an outage, had the route's owner not allowed a longer timeout."""
+
 HIDDEN_CALLER = "a caller in another namespace"
 """Stands for the callers that a ``GameDay`` object's result may not name."""
 
@@ -56,6 +59,8 @@ def shows_use(evidence: FaultEvidence, route: ProbeEvidence) -> bool:
     """Return True if this fault slowed a route down, or made its requests fail."""
     if route.has_other_suspect or route.state == "inconclusive":
         return False
+    if route.long_waits >= FEWEST_WAITS:  # as during a failover, which is too brief to move the median
+        return True
     stopped = [workload for workload in evidence.workloads if workload.role != "caller"]
     return is_disturbed(evidence, route) or any(failed_during(route, workload.shutdowns) for workload in stopped)
 

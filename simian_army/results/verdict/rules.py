@@ -128,9 +128,12 @@ def decide(evidence: FaultEvidence) -> FaultVerdict:
         blocked |= with_role(evidence, "target")
 
     felt = _who_felt(evidence)
+    suspected = _shared(evidence) | _blamed((*harm, *_after_release(evidence)))
     workloads = dict[str, WorkloadResult]()
     for workload in evidence.workloads:
-        own = _workload_result(evidence, workload, failures, doubts, has_felt=workload.name in felt)
+        has_felt = workload.name in felt
+        is_suspected = workload.name in suspected
+        own = _workload_result(evidence, workload, failures, doubts, has_felt=has_felt, is_suspected=is_suspected)
         own_qualifier = _qualifier(evidence, [workload]) if own == "passed" else ""
         is_plain_pass = own == "passed" and not own_qualifier
         has_gap = bool(_unmeasured_callers(evidence, [workload]) or counter_gaps(evidence, [workload.name]))
@@ -553,13 +556,14 @@ def _lost_at_shutdown(evidence: FaultEvidence, workload: WorkloadEvidence) -> bo
 # 4. Each workload's result
 
 
-def _workload_result(  # noqa: PLR0911 - an ordered list of cases
+def _workload_result(  # noqa: PLR0911, PLR0913 - an ordered list of cases
     evidence: FaultEvidence,
     workload: WorkloadEvidence,
     failures: Sequence[Failure],
     doubts: Sequence[Reason],
     *,
     has_felt: bool,
+    is_suspected: bool,
 ) -> ResultKind:
     """Return one workload's result. The first case that applies decides."""
     if workload.name in _blamed(failures):
@@ -573,8 +577,7 @@ def _workload_result(  # noqa: PLR0911 - an ordered list of cases
         return "passed" if has_felt else "not tested"
 
     # The fault was inconclusive, or another workload failed it.
-    suspected = _shared(evidence) | _blamed(_find_harm(evidence))  # a release or another run may be the cause
-    if workload.has_shrunk or workload.name in suspected:
+    if workload.has_shrunk or is_suspected:  # a release or another run may have caused its harm
         return "inconclusive"
     if workload.role == "caller" and not has_felt:
         return "not tested"

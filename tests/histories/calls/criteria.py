@@ -25,7 +25,7 @@ def only_a_direct_route_denies_the_fault(simulation):
 def visible_harm_fails_the_accountable_callers(simulation):
     history = simulation.history
     harmed = _routes_that_use_the_target(history) if history.is_harmful else set()
-    if history.disturbance == "harmless fault" or not harmed:
+    if history.disturbance in ("harmless fault", "patient callers") or not harmed:
         return
     failed = {_short(name) for name, each in simulation.data().results.items() if each.result == "failed"} - {TARGET}
     if failed != set(map(history.accountable, harmed)):
@@ -34,25 +34,27 @@ def visible_harm_fails_the_accountable_callers(simulation):
 
 def failed_connections_pass_only_with_known_use(simulation):
     history = simulation.history
-    is_excusable = history.disturbance == "earlier delay" and _routes_that_use_the_target(history)
-    if history.connects and history.is_harmful and not is_excusable and _result(simulation) == "passed":
-        yield "the target passed, although its connections failed"
+    is_excused = history.disturbance == "patient callers" and bool(_routes_that_use_the_target(history))
+    if history.connects and history.is_harmful and (_result(simulation) == "passed") != is_excused:
+        yield f"the target's connections failed, and the result is {_result(simulation)}"
 
 
 def pass_is_plain_only_with_known_use(simulation):
-    """Without harm, only a current result of an earlier delay can show that a route uses the target."""
+    """In a pass, only requests that waited, or a current result of an earlier delay, show that a route uses it."""
     history = simulation.history
     if _result(simulation) != "passed" or history.has_probe:
         return
     data = simulation.data()
     target = simulation.group(TARGET)
-    is_known = history.disturbance == "earlier delay" and bool(_routes_that_use_the_target(history))
+    is_known = history.disturbance in ("earlier delay", "patient callers") and bool(
+        _routes_that_use_the_target(history)
+    )
     if is_measured(data.evidence, target) != is_known:
         yield f"the target counts as {'un' * is_known}measured"
     if not (is_known or (data.shown_qualifier and data.results[target].shown_qualifier)):
         yield "the pass is plain"
     if is_known and data.unproven_routes:
-        yield "the pass ignores the earlier delay"
+        yield "the pass ignores the known use"
 
 
 def other_peoples_changes_block_nothing(simulation):

@@ -26,6 +26,7 @@ from simian_army.engine.hold import POOLS, FaultHolder
 from simian_army.engine.inject import inject_fault
 from simian_army.engine.tracker import EvidenceSources
 from simian_army.faults.pass_criteria import POD_LOSS
+from simian_army.measuring.owner_limits import OwnerLimits
 from simian_army.measuring.request_stream import MIN_RATE, RequestSource, Response
 from simian_army.results.base.measurements import Answer, Sample
 from simian_army.safety.probes.callers import CallerTraffic
@@ -82,7 +83,9 @@ class Traffic(CallerTraffic):
             return Reason(Code.CALLER_NOT_OPTED_IN, "not opted in")
         if name not in self.cluster.history.routes:
             return Reason(Code.NO_ROUTE, "no route")
-        return [replace(self.cluster.source(name, self.cluster.respond), objection=lambda: NO_REASON)]
+        source = replace(self.cluster.source(name, self.cluster.respond), objection=lambda: NO_REASON)
+        is_patient = self.cluster.history.disturbance == "patient callers"
+        return [replace(source, timeout=30.0, limits=OwnerLimits(30.0, may_relax=True)) if is_patient else source]
 
 
 class Simulation:
@@ -134,6 +137,8 @@ class Simulation:
         time = unix_time - NOW.timestamp()
         reach = self.history.routes[name]
         is_always_failing = self.history.disturbance == "failing route" and name == self.history.other
+        if self.history.disturbance == "patient callers" and self._is_failing(reach, time):
+            return Response(fine=True, took=1000 * (self.injected[MAIN] + OUTAGE[1] - time)), 0.0
         if is_always_failing or self._is_failing(reach, time):
             return Response.of_error_status(500, f"route of {name} returned 500", 5.0), 0.0
         slowed = self.history.other if self.history.disturbance == "delay elsewhere" else TARGET

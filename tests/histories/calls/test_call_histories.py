@@ -26,6 +26,7 @@ RULES = {
     "indirect routes": ((CallPaths, "visible_callers", returning([])), ""),
     "stand-in's consent": ((CallerTraffic, "path_from", lambda _, paths, group: paths.path_from(group)), ""),
     "known use": ((known_use, "shows_use", returning(True)), ""),
+    "long waits": ((known_use, "FEWEST_WAITS", 1000), "patient callers"),
     "earlier use": ((earlier_uses, "read_earlier_uses", returning({})), "earlier delay"),
     "current result": ((earlier_uses, "why_outdated", returning("")), "outdated delay"),
     "other suspect": ((PodWatch, "has_other_suspect", returning(False)), "delay elsewhere"),

@@ -9,8 +9,8 @@ from dataclasses import dataclass, field
 TARGET = "w0"
 
 HOLD = 10.0
-OUTAGE = (1.0, 9.0)
-"""When the requests that reach the target fail, if the fault does harm."""
+OUTAGE = (1.0, 5.0)
+"""When the requests that reach the target fail, if the fault does harm. That is too brief to move their median."""
 
 BROKEN_FROM = 4.0
 """When a bad release, or a scale to zero, begins to fail the requests that reach its workload."""
@@ -27,6 +27,7 @@ DISTURBANCES = (
     "earlier delay",
     "outdated delay",
     "late DaemonSet status",
+    "patient callers",
 )
 
 RELEASE_TIMES = {"bad release": 3.0, "release in the baseline": -5.0, "old release": -60.0, "late release": 20.0}
@@ -114,6 +115,8 @@ def draw_history(seed):
         connects=draw.random() < 0.3,
         seed=seed,
     )
+    if disturbance == "patient callers":  # their owners allow the requests to wait until the outage is over
+        return History(**vars(history) | {"is_harmful": True, "connects": True})
     if history.is_broken_by_other or disturbance in ("delay elsewhere", "late DaemonSet status"):
         return History(**vars(history) | {"is_harmful": False})
     return history

@@ -85,6 +85,32 @@ def test_route_fails_its_own_workload_if_the_direct_caller_has_not_opted_in(shop
     assert FRONT in affected_callers([judged])
 
 
+def test_route_that_two_faults_of_a_run_reach_stands_in_for_no_one(shop, outage):
+    """``front`` calls ``checkout`` itself, so ``middle`` is not on all paths to the run's targets."""
+    shop.annotate("Deployment", "front", "simian-army/dependencies", "checkout")
+    spec = {"selector": {"app": "checkout"}, "clusterIP": "None", "ports": [{"port": 80}]}
+    shop.create(
+        {"apiVersion": "v1", "kind": "Service", "metadata": {"name": "checkout", "namespace": "shop"}, "spec": spec}
+    )
+    shop.change("Deployment", "checkout", {"spec": {"replicas": 4}})
+    assert shop.server.settle(60)
+    both = monkey(
+        "evict",
+        "pod-evict, mode: one-per-group",
+        callers="true",
+        traffic="false",
+        select="{labels: 'app in (web,checkout)'}",
+    )
+    shop.configure(both, safety="min_age: 0s")
+    with shop.app() as app:
+        run = evict(app)
+        assert shop.evictions() == 2
+        outage.set()
+        verdict_of(app, run)
+        failed = {name for judged in events(app, Phase.JUDGED) for name in OutcomeData.of(judged).failed_callers}
+    assert failed == {FRONT}
+
+
 def test_undisturbed_route_tests_neither_its_workload_nor_the_target_in_full(shop):
     with shop.app() as app:
         run = evict(app)

@@ -495,6 +495,19 @@ def test_service_that_is_taken_down_is_judged_at_its_callers(shop, prometheus):
         assert "only at the callers" in verdict_of(app, run).explanation.users
 
 
+def test_counted_errors_of_a_caller_that_was_scaled_to_zero_fail_nothing(shop, prometheus):
+    with shop.app() as app:
+        run, injected = inject(app)
+        pods = app.fault_holder.evidence.pods
+        wait_for(app, "the pods", lambda: all(watched.callers is not None for watched in pods._faults.values()))
+        wait_for(app, "the pods", lambda: all(history.ready for history in pods._histories.values()))
+        shop.change("Deployment", "front", {"spec": {"replicas": 0}})
+        assert shop.server.settle(BUSY)
+        prometheus.outages.append(("front", injected + 3))
+        assert verdict_of(app, run).kind == "passed"
+        assert "front" not in errors(outcome_of(app, run))
+
+
 def test_result_says_if_no_caller_of_a_stopped_service_was_measured(shop, prometheus):
     prometheus.internal = "front"
     with shop.app() as app:

@@ -21,7 +21,8 @@ ETCD = Image("etcd", lambda: ({"/usr/bin/etcd": build.etcd()}, {}), dict)
 MEMBERS = ("etcd-0", "etcd-1", "etcd-2")
 API = Service("go", replicas=3, pre_stop=False)
 FAIL_OVER = "proxy_connect_timeout 150ms; proxy_read_timeout 1s;"
-PASSED = ["passed", "passed (lost requests)"]
+PASSED = ["passed", "passed (lost requests)", "passed (partly measured)"]
+"""A quick failover slows too few requests down to show that the route uses the target."""
 
 
 @contextmanager
