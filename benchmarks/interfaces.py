@@ -11,7 +11,7 @@ import json
 import re
 import subprocess
 import sys
-from collections.abc import Callable, Iterator
+from collections.abc import Callable, Iterator, Sequence
 from contextlib import contextmanager
 from dataclasses import astuple, dataclass
 from datetime import timedelta
@@ -25,9 +25,11 @@ from simian_army.app.context import read_config
 from simian_army.console.secret import issue_secret
 from simian_army.core.events.event import Phase
 from simian_army.core.events.payloads.runs import SummaryData
+from simian_army.core.model.owner_retests import RETEST
 from simian_army.ledger.ledger import SqlLedger
 from simian_army.ledger.rows import canonical_json
 from simian_army.results.base.result import EXIT_CODES
+from simian_army.results.runs.failures import read_analyses
 from tools.cluster import world
 from tools.cluster.build import CannotBuildError, say
 from tools.cluster.fleet import KEY, Fleet, FleetOptions, fleet
@@ -75,6 +77,10 @@ PAGES = (
 )
 OPEN_CONSOLE = f"an open console, for {OPEN_SECONDS} s"
 DENIALS = "denials"
+FAILURES = "failures"
+FAILED_WORKLOADS = 200
+FAILED_NAMESPACES = 10
+IDLE_MINUTES = 2
 MEGABYTES_READ = {f"why {TARGET}": 2.9, f"conform {TARGET}": 0.5, WAS_IT_US: 2.9}
 """The targets for the questions about one workload, in the large fleet: a tenth of reading the whole cluster."""
 
@@ -90,7 +96,7 @@ class Usage:
     seconds: float
 
 
-def create_workloads(cluster: Cluster, numbers: range) -> None:
+def create_workloads(cluster: Cluster, numbers: Sequence[int]) -> None:
     """Create these workloads in the namespaces that the generated history names, and wait until their pods run."""
     nodes = cluster.nodes(4)
     namespaces = {f"shop-{number % NAMESPACES}" for number in numbers}
@@ -123,9 +129,9 @@ def fill_ledger(folder: Path, workloads: int) -> None:
         append_all(ledger, (fault_events(number, start + YEAR * number / runs, workloads) for number in range(runs)))
 
 
-def create_fleet(cluster: Cluster, link: SlowLink, workloads: int) -> Fleet:
+def create_fleet(cluster: Cluster, link: SlowLink, workloads: int, name: str = "fleet") -> Fleet:
     """Return a fleet with a console and a year of history, which reaches the cluster through ``link``."""
-    folder = fleet(cluster, cluster.folder / f"fleet-{workloads}", FleetOptions("*", "every: 1h", dry_run=True)).folder
+    folder = fleet(cluster, cluster.folder / f"{name}-{workloads}", FleetOptions("*", "every: 1h", dry_run=True)).folder
     remote = Fleet(folder, folder / "kubeconfig")
     kubeconfig = json.loads(cluster.kubeconfig.read_text())
     kubeconfig["clusters"][0]["cluster"] = {"server": link.url}
@@ -223,6 +229,39 @@ def measure_denials(remote: Fleet, link: SlowLink) -> float:
     return sum(len(canonical_json(event.data)) for event in events) / len(denied) / 1000
 
 
+def measure_failures(cluster: Cluster, link: SlowLink, existing: int) -> Iterator[Figure]:
+    """Yield the cost of a leader with many open failures: while it is idle, and after all owners have annotated."""
+    workloads = FAILED_WORKLOADS * NAMESPACES // FAILED_NAMESPACES
+    numbers = [number for number in range(workloads) if number % NAMESPACES < FAILED_NAMESPACES]
+    create_workloads(cluster, [number for number in numbers if number >= existing])
+    remote = create_fleet(cluster, link, workloads, FAILURES)
+    runs = {number: number + workloads * YEAR.days for number in numbers}  # the history has the lower numbers
+    config = remote.config.read_text().replace("dry_run: true", "dry_run: false")
+    config = config.replace("observe: {", "observe: {summaries: true, ")
+    remote.config.write_text(config.replace("{every: 1h}", '{cron: "0 0 1 1 *"}'))  # no run must begin
+    with open_ledger(remote.folder) as ledger:
+        append_all(ledger, (fault_events(run, CLOCK.now(), workloads, has_failed=True) for run in runs.values()))
+
+    def measure_idle(title: str) -> Figure:
+        link.sizes.clear()
+        pause(IDLE_MINUTES * 60)
+        return Figure(f"an idle leader with {title}", len(link.sizes) / IDLE_MINUTES, "requests a minute", target=150)
+
+    with running_agent(remote, link) as (pid, _), open_ledger(remote.folder) as ledger:
+        yield measure_idle(f"{len(numbers)} open failures")
+        cpu_before = cpu_seconds(pid)
+        for number in numbers:
+            path = f"/apis/apps/v1/namespaces/shop-{number % NAMESPACES}/deployments/web-{number}"
+            cluster.admin.patch(path, {"metadata": {"annotations": {RETEST: f"run-{runs[number]}: fixed"}}})
+        start = CLOCK.monotonic()
+        until("the annotations to be recorded", lambda: len(read_analyses(ledger)) == len(numbers), 600, 1)
+        waited = CLOCK.monotonic() - start
+        pause(max(0, 60 - waited))  # the summaries and the Events follow
+        yield Figure(f"recording {len(numbers)} annotations", waited, "s", target=60)
+        yield Figure(f"recording {len(numbers)} annotations", cpu_seconds(pid) - cpu_before, "s of CPU time", target=20)
+        yield measure_idle(f"{len(numbers)} requested retests")
+
+
 def print_row(name: str, values: tuple[object, ...]) -> None:
     """Print one row of a table."""
     cells = (f"{value:10.2f}" if isinstance(value, float) else f"{value:>10}" for value in values)
@@ -264,6 +303,8 @@ def main() -> int:
                 if options.only.search(DENIALS):
                     kilobytes = measure_denials(remote, link)
                     measured.append(Figure(f"a denied workload among {size}", kilobytes, "kB", target=0.5))
+            if options.only.search(FAILURES):
+                measured += measure_failures(cluster, link, existing=sizes[1])
     except CannotBuildError as error:
         print(f"not measured: {error}")
         return 0

@@ -43,6 +43,13 @@ class Outlook(Value):
     turn: Turn | None = None
     error: str = ""
 
+    @property
+    def weekly(self) -> float:
+        """The number of faults in an average week. Every part of a plan takes that figure from here."""
+        if not (self.reach and self.turn and self.turn.length):
+            return 0.0
+        return len(self.reach.possible) * WEEK / self.turn.length
+
 
 def read_outlooks(fleet: Fleet, simulation: Simulation, start: datetime, length: timedelta) -> dict[str, Outlook]:
     """Return each monkey's outlook for a period of this length, but of one to five weeks."""
@@ -67,7 +74,7 @@ def read_outlooks(fleet: Fleet, simulation: Simulation, start: datetime, length:
         reaches[name] = find_reach(simulation, name, runs[name], deadline)
 
     shared = dict[tuple[str, bool], Allowance]()
-    demands = {name: _demand(fleet, name, runs[name], reach, shared) for name, reach in reaches.items()}
+    demands = {name: _demand(fleet, name, reach, shared) for name, reach in reaches.items()}
     turns = estimate_turns(demands, period)
     return {name: Outlook(runs[name], reaches.get(name), turns.get(name), errors.get(name, "")) for name in runs}
 
@@ -83,21 +90,14 @@ def _runs(
             yield from (first, *others)
 
 
-def _demand(
-    fleet: Fleet, name: str, runs: Sequence[datetime], reach: Reach, shared: dict[tuple[str, bool], Allowance]
-) -> Demand:
+def _demand(fleet: Fleet, name: str, reach: Reach, shared: dict[tuple[str, bool], Allowance]) -> Demand:
     """Return a monkey's demand. ``shared`` has the fleet's allowances, of which dry runs get their own copies."""
     monkey = fleet.monkeys_by_name[name]
     groups = len(reach.possible)
-    if rates := reach.selection.rates:
-        per_run = sum(rate for group, rate in rates.items() if group in reach.possible)
-        key = "monkeys[].each_group.mean"
-    else:
-        per_run = min(reach.selection.want, groups)
-        key = "monkeys[].schedule"
+    key = "monkeys[].each_group.mean" if reach.selection.rates else "monkeys[].schedule"
     if runs_tests(monkey.use):
         tests = Allowance("resilience.concurrent", fleet.context.loaded.settings.resilience.concurrent)
-        return Demand(runs, per_run, groups, key, [(tests, MOMENT)])
+        return Demand(reach.wanted, groups, key, [(tests, MOMENT)])
 
     budget = budget_guard(fleet.context.loaded.settings)
     is_held = any(fleet.kinds.options[kind].reversible for kind in monkey.plugin.needs.faults)
@@ -107,7 +107,7 @@ def _demand(
     is_dry_run = fleet.engine_context.is_dry_run(monkey)
     for allowance, length in _limits("safety.budget", budget.fleet, hold):
         limits.append((shared.setdefault((allowance.key, is_dry_run), allowance), length))
-    return Demand(runs, per_run, groups, key, limits)
+    return Demand(reach.wanted, groups, key, limits)
 
 
 def _limits(section: str, limits: Limits, hold: timedelta) -> Iterator[Limit]:

@@ -69,19 +69,24 @@ def plan(
         outlooks = read_outlooks(fleet, survey, start, length)
         failures = failure_watcher(fleet)
         note_other_configuration(context)
-        if not (ical or as_json):
-            print_summary(fleet, outlooks, failures.read_queue(start).predict(), verbose=verbose)
-        if not (ical or as_json or verbose):
+        is_for_people = not (ical or as_json)
+        retests = dict(failures.read_queue(start).predict()) if is_for_people else {}
+        if is_for_people and not verbose and not any(status.earliest for status in retests.values()):
+            print_summary(fleet, outlooks, retests, verbose=False)
             return
+
         listed = {name: screening.found for name, screening in survey.screenings.items()}
         simulation = Simulation.of(fleet.engine_context, fleet.monkeys_by_name, start, listed)
-        simulation.retests = failures.read_queue(start)
+        queue = simulation.retests = failures.read_queue(start)
         upcoming = _look_ahead(fleet, simulation, FireList(fleet.monkeys.upcoming, start, start + length), outlooks)
+        if is_for_people:  # unlike the prediction, the simulation knows which random faults delay a retest
+            retests |= {key: status for key, status in queue.statuses.items() if status.earliest}
+            print_summary(fleet, outlooks, retests, verbose=verbose)
     if ical:
         output.document(to_calendar(upcoming))
     elif as_json:
         output.dump(_to_json(upcoming))
-    else:
+    elif verbose:
         _print_predictions(upcoming)
 
 
@@ -130,13 +135,14 @@ def _look_ahead(
     until = fire_times.until if is_complete else runs[-1].at
     # A shortened period ends with a run, and may omit nights and weekends, so it must not be scaled up to a week.
     period = max(until - start, timedelta(seconds=1) if is_complete else WEEK)
+    weekly = {name: outlook.weekly for name, outlook in outlooks.items() if outlook.weekly}
     return UpcomingRuns(
         fleet=fleet.engine_context.fleet,
         start=start,
         until=until,
         runs=runs,
         monkeys=outlooks,
-        frequencies=estimate.over(period),
+        frequencies=estimate.over(period, weekly if is_complete else {}),
         halt=fleet.engine_context.halts.read_now().halt,
         need_approval=frozenset(name for name, monkey in fleet.monkeys_by_name.items() if monkey.approval),
         after_rollouts=frozenset(fleet.monkeys.after_rollouts),

@@ -54,7 +54,7 @@ def print_summary(
         _print_row("runs", _describe_runs(fleet, name, outlook, is_stopped=is_stopped))
         _print_retests([(workload, status) for (_, workload), status in retests.items() if status.monkey == name])
         if outlook.reach and outlook.turn:
-            _print_turn(monkey, outlook.reach, outlook.turn, is_stopped=is_stopped)
+            _print_turn(monkey, outlook.reach, outlook.turn, outlook.weekly, is_stopped=is_stopped)
             _print_denied(outlook.reach, is_folded=is_folded, verbose=verbose)
             _print_warnings(outlook.reach, verbose=verbose)
     if denied:
@@ -116,12 +116,12 @@ def _print_retests(requests: Sequence[tuple[str, RetestStatus]]) -> None:
         _print_row("retests", join_first(list(texts.values()), RETESTS))
 
 
-def _print_turn(monkey: ConfiguredMonkey, reach: Reach, turn: Turn, *, is_stopped: bool) -> None:
+def _print_turn(monkey: ConfiguredMonkey, reach: Reach, turn: Turn, weekly: float, *, is_stopped: bool) -> None:
     if not reach.selection.candidates.found:
         _print_row("faults", f"none: no targets found; this monkey looks for {describe_selectors(monkey.selectors)}")
     elif not reach.possible:
         _print_row("faults", "none: every target is denied")
-    elif not reach.selection.want and not reach.selection.rates:
+    elif not any(reach.wanted.values()) and not reach.selection.rates:
         _print_row("faults", "none: the monkey selects none of the eligible targets")
     elif turn.length is None:
         _print_row("faults", f"none, limited by {turn.limit}")
@@ -130,7 +130,6 @@ def _print_turn(monkey: ConfiguredMonkey, reach: Reach, turn: Turn, *, is_stoppe
         example = reach.selection.candidates.found[0]
         noun = "workloads" if example.group and example.kind != "node" else plural(example.kind)
         each = name_list(sorted(reach.possible)) if groups <= 2 else f"{groups} {noun}"
-        weekly = groups * WEEK / turn.length
         rate = f"about {weekly:.0f} a week" if weekly >= 1 else "less than one a week"
         share = f"{each}{' each' if groups > 1 else ''} about {_how_often(turn.length)}"
         _print_row("faults", f"{'once allowed again, ' if is_stopped else ''}{rate}: {share}, limited by {turn.limit}")

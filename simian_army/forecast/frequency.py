@@ -56,7 +56,7 @@ class FrequencyEstimate(Struct):
     def add(self, run: Forecast) -> None:
         """Add one run's forecast to the estimate."""
         self._planned.update(group_label(checked_fault.fault.target) for checked_fault in run.faults)
-        if not run.faults:
+        if not run.faults or run.run.retest:
             return
         if run.rates is not None:
             self._paced.append((run.entry, len(run.faults), run.rates))
@@ -66,10 +66,11 @@ class FrequencyEstimate(Struct):
         self._candidates[id(run.candidates)] = run.candidates  # keeps the object alive, as its id is the key
         self._shares[key] = self._shares.get(key, 0.0) + len(run.faults)
 
-    def over(self, days: timedelta) -> Mapping[str, Frequency]:
+    def over(self, days: timedelta, weekly: Mapping[str, float]) -> Mapping[str, Frequency]:
         """Return the fault frequency of each group that could be targeted, highest expected frequency first.
 
         ``days`` is the length of the forecast, from which the expected number of faults is scaled to one week.
+        If ``weekly`` has a monkey's average, its groups share that instead, so that they add up to the plan's summary.
         """
         excluded = self.denied - self._planned.keys()
         by_monkey = defaultdict[str, Counter[str]](Counter)
@@ -81,7 +82,11 @@ class FrequencyEstimate(Struct):
         expected = Counter[str]()
         for monkey, shares in by_monkey.items():
             cooldown = self.cooldowns.get(monkey)
-            expected.update(_capped(shares, ceil(days / cooldown) if cooldown else inf))
+            most = days / cooldown if cooldown else inf
+            if monkey in weekly and shares.total():
+                expected.update(_capped(shares, weekly[monkey] * (days / WEEK), most))
+            else:
+                expected.update(_capped(shares, shares.total(), ceil(most) if cooldown else inf))
 
         order = sorted(expected, key=lambda group: (-expected[group], -self._planned[group], group))
         return {group: Frequency(self._planned[group], expected[group] * (WEEK / days)) for group in order}
@@ -97,9 +102,10 @@ class FrequencyEstimate(Struct):
         return weighted
 
 
-def _capped(shares: Counter[str], most: float) -> dict[str, float]:
-    """Limit each group's faults to ``most``, and divide the excess among the others in proportion to their shares."""
-    faults_left = weight_left = float(shares.total())
+def _capped(shares: Counter[str], faults: float, most: float) -> dict[str, float]:
+    """Divide ``faults`` among the groups in proportion to their shares, but give none more than ``most``."""
+    faults_left = faults
+    weight_left = float(shares.total())
     for _, share in shares.most_common():
         if not share or faults_left * share <= most * weight_left:
             break

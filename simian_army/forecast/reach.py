@@ -16,7 +16,7 @@ from simian_army.core.util.values import Value, replace
 from simian_army.engine.check import check_fault
 from simian_army.engine.context import EngineContext
 from simian_army.engine.decisions.guards import Guards, denials
-from simian_army.engine.model import Neighbours
+from simian_army.engine.model import Candidates, Neighbours
 from simian_army.engine.prepare import prepare_fault
 from simian_army.engine.screen import target_screener
 from simian_army.engine.select import Selection, new_run, select_targets
@@ -34,6 +34,7 @@ class Reach:
     """The groups that one monkey's faults can reach.
 
     - ``selection``: what the monkey's next run would select.
+    - ``wanted``: how many faults each run wants on average, among the ``possible`` groups.
     - ``possible``: the groups that get a turn. ``unread`` counts those for whose checks no time was left.
     - ``denied``: the other groups, each with a denial that waiting does not lift.
     - ``obstacles``: why a namespace is halted or could not be read, by guard and namespace.
@@ -41,6 +42,7 @@ class Reach:
     """
 
     selection: Selection
+    wanted: dict[datetime, float] = field(default_factory=dict)
     possible: set[str] = field(default_factory=set)
     denied: dict[str, Decision] = field(default_factory=dict)
     unread: int = 0
@@ -83,12 +85,29 @@ def find_reach(simulation: Simulation, name: str, runs: Sequence[datetime], dead
             reach.denied[group] = main_denial(lasting)
         else:
             reach.possible.add(group)
+    reach.wanted = _wanted_by_run(context, monkey, replace(candidates, eligible=eligible), runs, reach.possible)
     return reach
 
 
 def main_denial(denied: Sequence[Decision]) -> Decision:
     """Return the denial to name if there is room for only one: a halt, or else a failure, which may cause the rest."""
     return min(denied, key=lambda each: (each.guard != HaltGuard.name, each.guard != RecoveryGuard.name, each.final))
+
+
+def _wanted_by_run(
+    context: EngineContext, monkey: ConfiguredMonkey, candidates: Candidates, runs: Sequence[datetime], groups: set[str]
+) -> dict[datetime, float]:
+    """Return how many faults each run wants in these groups. A pace differs between days, as on a day off."""
+    wanted = dict[datetime, float]()
+    for of_day in group_by(runs, lambda at: at.astimezone(context.pacing.zone).date()).values():
+        run = new_run(context, monkey, of_day[0])
+        selection = select_targets(replace(context, clock=FrozenClock(run.at)), monkey, run, candidates)
+        if selection.rates:
+            faults = sum(rate for group, rate in selection.rates.items() if group in groups)
+        else:
+            faults = min(selection.want, len(groups))
+        wanted |= dict.fromkeys(of_day, faults)
+    return wanted
 
 
 class _UnusedBudget(Value):

@@ -37,13 +37,12 @@ class Allowance(Struct):
 
 
 class Demand(Value):
-    """A monkey that wants ``per_run`` faults at each of its ``runs``, spread over this many ``groups``.
+    """A monkey's ``runs``, each with the number of faults that it wants, spread over this many ``groups``.
 
     ``key`` is the setting that decides that demand. ``limits`` pairs each allowance with how long a fault uses it.
     """
 
-    runs: Sequence[datetime]
-    per_run: float
+    runs: Mapping[datetime, float]
     groups: int
     key: str
     limits: Sequence[tuple[Allowance, timedelta]]
@@ -62,7 +61,7 @@ def estimate_turns(demands: Mapping[str, Demand], period: timedelta) -> dict[str
     stopped = {name: Counter[str]() for name in demands}
     for at, name in sorted((at, name) for name, demand in demands.items() for at in demand.runs):
         demand = demands[name]
-        faults = demand.per_run
+        faults = demand.runs[at]
         for allowance, _ in demand.limits:
             if allowance.room(at) < faults:
                 faults = allowance.room(at)

@@ -10,7 +10,7 @@ from simian_army.core.events.event import AuditEvent, EventFactory, Phase, Run
 from simian_army.core.events.fault_events import decision_rows, intent_data
 from simian_army.core.events.payloads.faults import IntentData
 from simian_army.core.events.payloads.results import OutcomeData
-from simian_army.core.events.severity import CLEAN
+from simian_army.core.events.severity import BAD, CLEAN
 from simian_army.core.model.entities import Decision, Fault, Target
 from simian_army.core.model.tested_workloads import Subject
 from simian_army.core.util.clock import SystemClock
@@ -39,7 +39,9 @@ def append_all(ledger: SqlLedger, runs: Iterable[Iterable[AuditEvent]]) -> None:
         ledger.append(*batch)
 
 
-def fault_events(number: int, at: datetime, workloads: int = WORKLOADS) -> Iterator[AuditEvent]:
+def fault_events(
+    number: int, at: datetime, workloads: int = WORKLOADS, *, has_failed: bool = False
+) -> Iterator[AuditEvent]:
     """Yield the events of a run that evicts one pod."""
     create = EventFactory(SystemClock(), "agent@here", "0" * 64).create
     scope = f"shop-{number % workloads % NAMESPACES}"
@@ -50,6 +52,8 @@ def fault_events(number: int, at: datetime, workloads: int = WORKLOADS) -> Itera
     outcome = OutcomeData(outcome=CLEAN, recovered=4.2, limit=300.0, detail="3 of 3 ready", group=group, scope=scope)
     intent = IntentData(recovery_limit=300.0, decisions=DECISIONS, tested=[Subject(group, None, "1")])
     outcome |= OutcomeData(fault=fault.kind)
+    if has_failed:
+        outcome |= OutcomeData(outcome=BAD, recovered=None, detail="2 of 3 ready")
     events = (
         create(Phase.FIRED, run, candidates=500, eligible=500, want=1, spared=[], gaps=[], seed=run.seed),
         create(Phase.INTENDED, run, target, intent_data(fault, at) | intent),

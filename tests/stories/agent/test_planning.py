@@ -91,8 +91,7 @@ def test_the_plan_is_a_table_json_or_a_calendar(shop: Shop, capsys: pytest.Captu
     assert "shop/checkout" not in table.split("PER WEEK")[1], "its budget never lets it go"
     report = json.loads(printed(capsys, shop, days=1, as_json=True))
     assert {row["monkey"]: row["fires"] for row in report["monkeys"]} == {"pods": 12, "nodes": 12, "rules": 2}
-    for group in report["groups"]:
-        assert group["expected_per_week"] == pytest.approx(7 * group["planned"]), "one group for each monkey"
+    assert sum(group["expected_per_week"] for group in report["groups"]) == pytest.approx(7 * 20, abs=1)
     calendar: Any = Calendar.from_ical(printed(capsys, shop, days=1, ical=True))
     entries = {str(event["uid"]): event for event in calendar.walk("VEVENT")}
     for run in (run for run in report["fires"] if run["faults"]):
@@ -114,6 +113,18 @@ def test_groups_that_are_always_denied_are_not_expected_to_get_faults(
         assert {group["group"]: group["expected_per_week"] for group in report["groups"]} == {
             "shop/Deployment/web": pytest.approx(7)
         }
+
+
+@pytest.mark.slow
+def test_summary_agrees_with_the_details_on_a_day_off(shop: Shop, capsys: pytest.CaptureFixture[str]) -> None:
+    today = shop.clock.now()
+    workdays = ", ".join(f"{today + timedelta(days=ahead):%a}".lower() for ahead in range(2, 7))
+    daily = monkey("pods", "pod-evict", select="{labels: app=web}", each_group="{mean: 1 working day}")
+    shop.configure(daily, budget=f"workdays: [{workdays}]")
+    assert "about 5 a week" in printed(capsys, shop)
+    (web,) = json.loads(printed(capsys, shop, as_json=True))["groups"]
+    assert web["planned"] == 5
+    assert web["expected_per_week"] == pytest.approx(5)
 
 
 @pytest.mark.slow
@@ -203,7 +214,7 @@ def test_no_group_expects_more_faults_than_its_cooldown_allows(shop: Shop, capsy
 
     groups = json.loads(printed(capsys, shop, days=7, as_json=True))["groups"]
 
-    assert [group["expected_per_week"] for group in groups] == [2, 2]
+    assert [group["expected_per_week"] for group in groups] == [1.75, 1.75]
 
 
 @pytest.mark.slow
