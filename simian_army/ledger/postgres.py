@@ -15,6 +15,7 @@ The tables' owner can disable the triggers that reject changes. The hash chain s
 
 from __future__ import annotations
 
+import logging
 import math
 import re
 import select
@@ -70,6 +71,17 @@ _USE_SPACE = "CREATE TEMPORARY TABLE simian_space AS SELECT repeat('x', 1000) FR
 
 SQL cannot report the free space, and a smaller write may fit into an existing page.
 """
+
+
+def _is_worth_logging(record: logging.LogRecord) -> bool:
+    """Return False for psycopg's warning that it skipped the rest of a batch after an error, which it also raises.
+
+    Such an error is routine: the ledger rejects an event that another agent has already stored.
+    """
+    return not any(isinstance(argument, psycopg.errors.PipelineAborted) for argument in record.args or ())
+
+
+logging.getLogger("psycopg").addFilter(_is_worth_logging)
 
 
 class PostgresConnection(Connection):

@@ -304,3 +304,14 @@ def test_read_only_role_finds_the_primary_among_several_hosts(served: Served) ->
                 assert connection.value("SELECT 1") == 1
             with pytest.raises(LedgerError, match="read-only"), database.write() as connection:
                 connection.execute("CREATE TABLE other (number int)")
+
+
+def test_batch_with_a_stored_event_is_rejected_without_a_warning(served: Served, caplog) -> None:
+    stored = replace(note(Phase.FOUND), key="once")
+    with opened(served) as ledger:
+        ledger.append(stored)
+        caplog.clear()
+        for _ in range(100):  # psycopg warns only if the error arrives before it has sent the whole batch
+            with pytest.raises(AlreadyThere):
+                ledger.append(stored, *[note(Phase.FOUND)] * 5)
+    assert caplog.records == []
