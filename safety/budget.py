@@ -491,6 +491,8 @@ class BudgetCounter(Value):
         where = in_place(target)
         if exemption := _why_no_share_on_aws(scene, percent):
             return self._result(name, f"not applicable: {exemption}", room=True)
+        if scene.is_outage:  # the `outage` guard requires the consent that lifts this limit
+            return self._result(name, f"not applicable: {scene.fault.kind} is meant to stop every pod", room=True)
         if is_whole_group(target):
             return self._count_workload_share(percent, faults, where)
         if scene.peers and scene.health and scene.health.weights:

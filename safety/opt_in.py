@@ -137,6 +137,7 @@ class FleetFaults(Value):
     - ``platforms``: each fault kind's platform.
     - ``configured_uses``: the kinds of all configured monkeys, including those that inject nothing.
     - ``removes_pods``: for each fault kind, whether it can evict or delete pods.
+    - ``are_outages``: for each fault kind, whether it stops all pods, and so needs its own label on the workload.
     """
 
     uses: Mapping[str, str] = field(default_factory=dict)
@@ -145,6 +146,7 @@ class FleetFaults(Value):
     platforms: Mapping[str, str] = field(default_factory=dict)
     configured_uses: tuple[str, ...] = ()
     removes_pods: Mapping[str, bool] = field(default_factory=dict)
+    are_outages: Mapping[str, bool] = field(default_factory=dict)
 
 
 def consent_to(
@@ -161,7 +163,10 @@ def consent_to(
     # A database needs a label for its failover, but its callers in Kubernetes are only watched and measured.
     is_own_platform = faults.platforms.get(kind, target.platform) == target.platform
     decision = consent(use, kind, target, also, own=own.get(kind, False) and is_own_platform)
-    if decision.fix is None or decision.fix.key != f"simian-army/{use}.{kind}":
+    own_key = f"simian-army/{use}.{kind}"
+    if faults.are_outages.get(kind) and target.kind != "pod":  # its pods and its callers need no such label
+        decision = _only_on_workload(decision, own_key, target)
+    if decision.fix is None or decision.fix.key != own_key:
         return decision
     return replace(decision, fix=keep_scheduled_faults(decision.fix, use, target, also, own, faults))
 
@@ -203,6 +208,16 @@ def find_opt_out(target: Target) -> Decision | None:
     return None
 
 
+def _only_on_workload(decision: Decision, key: str, workload: Target) -> Decision:
+    """Return a denial unless the workload itself has this label. An owner's refusal keeps its own advice."""
+    is_refused = not decision.allowed and not (decision.fix and decision.fix.change == "label")
+    if is_refused or key in workload.labels:
+        return decision
+    reason = f"the {workload.kind} itself has no {key} label, and no other label lets it lose all its pods"
+    fix = Fix("label", key=key, value="enabled", place=(workload.kind, ""))
+    return Decision(GUARD, allowed=False, reason=reason, fix=fix)
+
+
 def _wrong_use(reason: str) -> Decision:
     return Decision(GUARD, allowed=False, reason=reason, fix=Fix("other", "set `use` to the fault's kind of monkey"))
 
@@ -234,6 +249,8 @@ def keep_scheduled_faults(  # noqa: PLR0913, PLR0917 - the arguments of `consent
     for fault in faults.scheduled.get(target.platform, ()):
         if would_erase_data(target) and faults.removes_pods.get(fault.kind):
             continue  # this fault is not enabled yet, and its label would accept the loss of the data
+        if faults.are_outages.get(fault.kind):
+            continue  # nor is this one, whose label only its owner may choose
         is_in_reach = fault.use == use and matches_patterns(target.scope, fault.scopes)
         if is_in_reach and consent(use, fault.kind, target, also, own=own.get(fault.kind, False)).allowed:
             kept.append(prefix + fault.kind)

@@ -180,6 +180,8 @@ class QuorumGuard(Value):
         unavailable = stops_by(scene.fault) if stops_by else self.stops.get(kind)
         if unavailable == NOBODY:
             return self._decision(f"not applicable: {kind} does not reduce the number of ready replicas")
+        if scene.is_outage:  # the `outage` guard requires the consent that lifts the workload's minimums
+            return replace(self, keep=Amount(0), spare_lone=False)._check_reach(_without_floors(scene))  # noqa: SLF001
         if unavailable == BLAST_RADIUS:
             return self._check_reach(scene)
         if unavailable == TARGET:
@@ -449,6 +451,14 @@ def _foreign_shift(scene: Scene, group: str, health: Health) -> Iterator[Refusal
     """Yield a refusal during a zonal shift that AWS or another user has started, perhaps because of a real outage."""
     if health.shifted is not None and not _is_shifting(scene):
         yield Refusal(f"a zonal shift keeps requests from {len(health.shifted)} of the members of {group}", SHIFTING)
+
+
+def _without_floors(scene: Scene) -> Scene:
+    """Return a scene without the disruption budgets and the autoscaler's minimum of the target's own workload."""
+    group = scene.fault.target.group
+    if not scene.group_health or group not in scene.group_health:
+        return scene
+    return replace(scene, group_health={**scene.group_health, group: replace(scene.group_health[group], floors=())})
 
 
 def _numbered(count: int) -> frozenset[str]:

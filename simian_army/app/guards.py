@@ -38,6 +38,7 @@ from simian_army.safety.min_age import MinAgeGuard
 from simian_army.safety.myself import MyselfGuard, OwnTask
 from simian_army.safety.nodes import NodesGuard
 from simian_army.safety.opt_in import FleetFaults, ForeignLabel, OptInGuard, ScheduledFault
+from simian_army.safety.outage import OutageGuard
 from simian_army.safety.policies import PoliciesGuard
 from simian_army.safety.preemption import PreemptionGuard
 from simian_army.safety.probes_guard import ProbesGuard
@@ -116,6 +117,7 @@ BUILT_IN: Mapping[type[Guard], Callable[[GuardInputs], Guard | None]] = {
     BudgetGuard: lambda given: budget_guard(given.settings),
     BlastRadiusGuard: lambda given: _blast_radius_guard(given),  # noqa: PLW0108 - the function is defined below
     DataLossGuard: lambda given: _data_loss_guard(given) if given.has_cluster else None,
+    OutageGuard: lambda given: OutageGuard(_outage_kinds(given.kinds)) if given.has_cluster else None,
     PreemptionGuard: lambda given: _preemption_guard(given) if given.has_cluster else None,
     CallersGuard: lambda given: _callers_guard(given.settings) if given.has_cluster else None,
     IdentityGuard: lambda given: _identity_guard(given.settings),
@@ -185,7 +187,14 @@ def _fleet_faults(given: GuardInputs) -> FleetFaults:
     platforms = LazyMapping(kinds, lambda name: kinds.options[name].platform)
     configured_uses = tuple(monkey.use for monkey in given.settings.monkeys)
     removes_pods = LazyMapping(kinds, lambda name: kinds.options[name].removed_pods is not None)
-    return FleetFaults(uses, LazyMapping(kinds, delays), dict(scheduled), platforms, configured_uses, removes_pods)
+    are_outages = _outage_kinds(kinds)
+    return FleetFaults(
+        uses, LazyMapping(kinds, delays), dict(scheduled), platforms, configured_uses, removes_pods, are_outages
+    )
+
+
+def _outage_kinds(kinds: FaultKinds) -> Mapping[str, bool]:
+    return LazyMapping(kinds, lambda name: kinds.options[name].needs_journey)
 
 
 def _opted_in_by_name(settings: Settings) -> dict[str, tuple[str, ...]]:

@@ -98,6 +98,7 @@ def _source(fleet: Fleet, reach: JourneyReach, fault: Fault) -> VisitSource:
         find_halt=partial(_find_halt, fleet, [fault.target, start] if start else [fault.target]),
         known_uses=reach.named,
         optional_target=fault.target.id if group_label(fault.target) in reach.optional else "",
+        allows_outages=journey.outages,
         meets_cut_off_pod=bool(fleet.kinds.criteria(fault).cut_port),
     )
 

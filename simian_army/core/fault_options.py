@@ -90,6 +90,8 @@ class FaultOptions(Value):
       the fault kind is built in.
     - ``drained_area``: a method that returns the nodes of such a drain.
     - ``shifts_zone``: True if the fault shifts traffic away from a zone, whose members then count as stopped by it.
+    - ``needs_journey``: True if the fault stops all pods of its target workload, with the consent of a journey and of
+      the fault's own label on that workload. These lift its minimums. Ignored unless the fault kind is built in.
     - ``degrades``: True if the fault impairs the workloads in its blast radius without making them unavailable. Their
       recovery is still checked.
     - ``affects_daemonset_pod``: a method that returns whether the fault also affects a given DaemonSet pod in its blast
@@ -234,13 +236,14 @@ class FaultOptions(Value):
     killed_container: Callable[[Fault], str] | None = None
     shifts_zone: bool = False
     removed_pods: Callable[[Fault], Sequence[Target]] | None = None
+    needs_journey: bool = False
 
     @classmethod
     def of(cls, kind: object, *, is_built_in: bool = False) -> FaultOptions:
         """Collect the options that a fault kind (an instance or a class) declares, using defaults for the rest.
 
-        All other code reads the options from the result, never from the fault kind itself. ``is_test`` and
-        ``is_partial`` relax safety limits, so they are read only if ``is_built_in`` is True.
+        All other code reads the options from the result, never from the fault kind itself. ``is_test``,
+        ``is_partial`` and ``needs_journey`` relax safety limits, so they are read only if ``is_built_in`` is True.
         """
         declared = {name: getattr(kind, name) for name in _NAMES if hasattr(kind, name)}
         if "unavailable" in declared:
@@ -248,6 +251,7 @@ class FaultOptions(Value):
         if not is_built_in:
             declared.pop("is_test", None)
             declared.pop("is_partial", None)
+            declared.pop("needs_journey", None)
         return cls(**declared)
 
     @property

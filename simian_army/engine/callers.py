@@ -5,7 +5,7 @@ from __future__ import annotations
 from collections import defaultdict
 from collections.abc import Collection, Iterator, Mapping, Sequence
 
-from simian_army.core.model.callers import Caller, KnownCallers, callers_of, may_name
+from simian_army.core.model.callers import Caller, CallEvidence, EvidenceKind, KnownCallers, callers_of, may_name
 from simian_army.core.model.entities import Fault, Selector, Target
 from simian_army.core.model.kubernetes.pods import pod_group
 from simian_army.core.model.targets import WORKLOAD_KINDS, ObjectReference, group_as_target, owners_of, workloads_in
@@ -16,11 +16,15 @@ from simian_army.engine.context import CheckContext
 HIDDEN_GAP = "some workloads or Services could not be listed"
 """Replaces the read errors of a GameDay object's fault, because they may name other namespaces."""
 
+_THROUGH_OTHERS = CallEvidence(EvidenceKind.INDIRECT, "its calls to another caller")
+
 
 def read_callers(
     context: CheckContext, monkey: ConfiguredMonkey, fault: Fault, reach: Sequence[Target]
 ) -> KnownCallers:
     """Search every managed namespace for the workloads that call what a traffic fault affects.
+
+    A fault that takes a whole Service away needs the consent of its callers at any depth.
 
     ``reach`` is the fault's blast radius. If the monkey is restricted to one namespace (``only_in``), nothing about
     other namespaces may be revealed: their callers are marked as hidden, and read errors are replaced by a general
@@ -35,10 +39,11 @@ def read_callers(
     target = fault.target
     search = context.find_callers([target] if target.kind == "service" else [target, *reach])
     # The workloads behind the target do not count as its callers. An external host has none.
-    is_external = context.kinds.criteria(fault).is_external
-    providers = () if is_external else [target.group, *(pod.group for pod in reach)]
+    criteria = context.kinds.criteria(fault)
+    providers = () if criteria.is_external else [target.group, *(pod.group for pod in reach)]
     deadline = context.clock.now() + fault.hold
-    members_by_group = read_members(monkey.platform, search.groups.difference(providers))
+    indirect = search.indirect if criteria.removes_service and search.indirect else {}
+    members_by_group = read_members(monkey.platform, search.groups.union(indirect).difference(providers))
 
     callers = dict[Caller, Sequence[Target]]()
     for group, members in sorted(members_by_group.items()):
@@ -48,10 +53,12 @@ def read_callers(
             owners=owners_of(member),
             spare=context.stop_command(member, fault.hold, deadline),
             is_hidden=monkey.only_in not in ("", member.scope),
-            evidence=search.evidence[group],
+            evidence=search.evidence[group] if group in search.groups else _THROUGH_OTHERS,
         )
         callers[caller] = members
     gaps = (HIDDEN_GAP,) if search.gaps and monkey.only_in else search.gaps
+    if criteria.removes_service and search.indirect is None:
+        gaps = gaps or (HIDDEN_GAP,)
     paths = search.paths.restricted(providers, lambda group: may_name(group, monkey.only_in))
     return KnownCallers(callers, gaps, search.unsearched, search.indirect or {}, have_veto=True, paths=paths)
 

@@ -255,7 +255,7 @@ class FaultHolder:
             return False
 
         steps = open_fault.unreleased_steps
-        is_effect_over = steps is not None and now >= steps.effect_until
+        is_effect_over = now >= (steps.effect_until if steps else open_fault.hold_until)
         if not open_fault.end_reason and (is_effect_over or self.active.is_past_deadline(held, now)):
             open_fault.end_reason = TIME_IS_OVER
         if not open_fault.end_reason:

@@ -7,6 +7,7 @@ from __future__ import annotations
 
 import threading
 from collections.abc import Callable
+from datetime import timedelta
 
 from msgspec import Struct
 
@@ -49,8 +50,7 @@ def await_effect(context: EngineContext, held: HeldFault, was_stopped: Callable[
     kind = context.kinds[held.fault.kind]
     clock = context.clock
     deadline = clock.monotonic() + EFFECT_TIMEOUT
-    effect_delay = context.kinds.options[held.fault.kind].effect_delay
-    extra_time = min(effect_delay(held.fault), LONGEST_SHUTDOWN) if effect_delay else 0.0
+    extra_time = _effect_delay(context, held.fault)
 
     evidence = _observe(kind, held)
     # `holds`: the effect is present. `ending`: the fault has ended on its own. `under_way`: the effect is still coming.
@@ -69,6 +69,13 @@ def await_effect(context: EngineContext, held: HeldFault, was_stopped: Callable[
             break  # the revert may have caused this, so use the previous observation
         evidence = latest
     return None if not evidence.holds and was_stopped() else evidence
+
+
+def shutdown_limit(context: CheckContext, fault: Fault) -> timedelta:
+    """Return how long a prepared fault may wait for its effect to be complete, before its hold begins to count."""
+    if not context.kinds.criteria(fault).removes_service:
+        return timedelta(0)
+    return timedelta(seconds=EFFECT_TIMEOUT + _effect_delay(context, fault))
 
 
 def record_effect(context: EngineContext, held: HeldFault, evidence: Evidence) -> None:
@@ -109,10 +116,17 @@ class EffectCheck(Struct):
             # If the fault is ending, this is the last chance to record its effect.
             comes_late = evidence.holds and not open_fault.effect_seen and (was_missed or bool(evidence.ending))
             open_fault.note_effect(evidence)
+            if held.fault.shutdown_limit and evidence.holds and not evidence.under_way:
+                open_fault.hold_until = min(open_fault.hold_until, now + held.fault.hold.total_seconds())
             open_fault.next_look = now + among / MAX_EFFECT_CHECKS
         if comes_late:
             data = EffectData(fault=held.fault.kind, detail=evidence.detail)
             self.write(self.context.event_factory.create(Phase.OBSERVED, held.run, held.fault.target, data))
+
+
+def _effect_delay(context: CheckContext, fault: Fault) -> float:
+    effect_delay = context.kinds.options[fault.kind].effect_delay
+    return min(effect_delay(fault), LONGEST_SHUTDOWN) if effect_delay else 0.0
 
 
 def _is_time_over(context: EngineContext, held: HeldFault) -> bool:

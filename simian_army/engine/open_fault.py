@@ -74,6 +74,7 @@ class OpenFault(Struct):
     """The state of a fault that has not ended yet. All times are monotonic seconds.
 
     - ``end_reason``: why the fault must end now; empty while it may continue.
+    - ``hold_until``: the end of a hold that counts from when the effect was complete. It precedes the deadline.
     - ``tries``: the number of failed reverts. ``revert_started``, ``next_try``: times of the first and next attempts.
     - ``next_check``: when to next check that the target is still opted in, or that its group has recovered.
     - ``next_look``: when to next check the fault's effect.
@@ -114,6 +115,7 @@ class OpenFault(Struct):
     hooks: Hooks | None = None
     steps: TwoStepRevert | None = None
     is_adopted: bool = False
+    hold_until: float = math.inf
 
     @property
     def unreleased_steps(self) -> TwoStepRevert | None:

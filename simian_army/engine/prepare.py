@@ -23,6 +23,7 @@ from simian_army.engine.check import health_of_groups
 from simian_army.engine.context import CheckContext
 from simian_army.engine.memberships import read_memberships
 from simian_army.engine.model import CheckedFault, permission_fix
+from simian_army.engine.observe import shutdown_limit
 
 UNKNOWN = Health(None, 0, 0, "unknown")
 
@@ -44,6 +45,7 @@ def prepare_fault(context: CheckContext, monkey: ConfiguredMonkey, checked: Chec
     try:
         fault = replace(fault, target=with_workloads(fault.target, disturbed), groups=tuple(groups))
         fault = replace(fault, undo=context.kinds[fault.kind].prepare(fault))
+        fault = replace(fault, shutdown_limit=shutdown_limit(context, fault))
         known = {fault.target.group: scene.health, **groups}
         fault = replace(fault, memberships=read_memberships(context, monkey, fault, known))
         if fault.is_test and (plan_tests := context.kinds.options[fault.kind].plan_tests):

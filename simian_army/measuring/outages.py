@@ -83,6 +83,16 @@ def find_end(outage: Outage, requests: Sequence[SentRequest]) -> float:
     return inf
 
 
+def find_recovery(requests: Sequence[SentRequest], since: float) -> float:
+    """Return when a route first worked again after a Unix time; infinite until then."""
+    successes = 0
+    for request in requests[bisect_left(requests, since, key=lambda request: request.at) :]:
+        successes = 0 if request.has_failed or request.is_unknown else successes + 1
+        if successes == RECOVERED_AFTER:
+            return request.at
+    return inf
+
+
 def find_failure_beyond(
     deadline: float, outages: Sequence[Outage], requests: Sequence[SentRequest]
 ) -> SentRequest | None:

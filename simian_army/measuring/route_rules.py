@@ -27,6 +27,7 @@ from simian_army.measuring.outages import (
     find_failure_beyond,
     find_onset,
     find_outages,
+    find_recovery,
     is_failing,
     series_of_failures,
 )
@@ -78,6 +79,7 @@ class RouteLimits(Value):
     - ``timeout``: the seconds after which a request is abandoned.
     - ``recovers_by``: the Unix time until which a configured probe may fail, because of its ``recovers_within``.
     - ``steps``: how many HTTP requests count as one, as in a journey's visit.
+    - ``is_journey``: its requests are visits. Its role is ``configured`` if the journey starts at no workload.
     """
 
     role: Literal["service", "caller", "configured", "cut-off pod", "sibling"] = "service"
@@ -86,6 +88,7 @@ class RouteLimits(Value):
     unit: Unit = "requests"
     recovers_by: float = -inf
     steps: int = 1
+    is_journey: bool = False
 
 
 class Finding(Value):
@@ -113,6 +116,7 @@ class RouteVerdict(Value):
     - ``failing_seconds``: for how long its requests failed, apart from isolated errors.
     - ``is_unresolved``: it had an outage, even an excused one, that has not been seen to end.
     - ``is_still_failing``: that outage includes its latest requests.
+    - ``needs``: the IDs of the faults that took a whole service away, without which it had an outage.
     - ``measure_for``: the seconds for which it needs more requests at the high rate.
     """
 
@@ -124,6 +128,7 @@ class RouteVerdict(Value):
     is_unresolved: bool = False
     is_still_failing: bool = False
     measure_for: float = 0.0
+    needs: frozenset[str] = frozenset()
 
 
 def judge_route(
@@ -139,12 +144,15 @@ def judge_route(
     allowed = route.without([failure for failure in route.failures if failure.at >= limits.recovers_by])
     is_unresolved = bool(route.outages) and find_end(route.outages[-1], ordered) == inf
     may_become_clear = finding.code is RouteCode.MAYBE_USUAL and HEALTHY_AFTER <= _last_successes(ordered) < CLEAR_AFTER
+    needs = frozenset(fault.id for outage in route.outages for fault in route.removals(outage.proof[-1]))
+    is_tolerated = limits.owner.tolerance is not None and not needs
     return RouteVerdict(
         finding,
         excused_by=route.excused_by,
         has_lost_requests=route.has_lost_requests(),
         was_late=bool(find_outages(allowed)),
-        failing_seconds=route.failing_seconds(ordered if limits.owner.tolerance is None else route.caused),
+        failing_seconds=route.failing_seconds(route.caused if is_tolerated else ordered),
+        needs=needs,
         is_unresolved=is_unresolved,
         is_still_failing=is_unresolved and ends_with_failure(ordered),
         measure_for=FOLLOW_FOR if is_unresolved or is_failing(ordered) or may_become_clear else 0.0,
@@ -189,6 +197,7 @@ class _Route(Value):
     - ``outages``: all its outages, whatever caused or excuses them.
     - ``caused``: the requests, without the failures that no fault caused.
     - ``counted``: those, without the failures that an allowance, a dead pod or ``recovers_within`` excuses.
+    - ``works_again``: when the route first worked after the return of a service that a fault took away.
     """
 
     requests: Sequence[SentRequest]
@@ -200,6 +209,7 @@ class _Route(Value):
     caused: Sequence[SentRequest] = ()
     counted: Sequence[SentRequest] = ()
     excused_by: frozenset[str] = frozenset()
+    works_again: float = inf
 
     @classmethod
     def of(
@@ -207,6 +217,8 @@ class _Route(Value):
     ) -> _Route:
         failures = [request for request in requests if request.has_failed]
         route = cls(requests, limits, faults, now, failures, find_outages(requests))
+        if returns := [fault.recovered or inf for fault in faults if fault.criteria.removes_service]:
+            route = replace(route, works_again=find_recovery(requests, max(returns)))
         reconnecting = route.reconnection_errors()
         uncaused = [failure for failure in failures if failure in reconnecting or not route.is_caused(failure)]
         excuses = [(failure, route.excuses(failure)) for failure in failures]
@@ -231,12 +243,21 @@ class _Route(Value):
 
     def is_caused(self, failure: SentRequest) -> bool:
         """Return True if a fault may have caused a failure. The rules for restarts judge a caller around its delay."""
+        if self.removals(failure):
+            return False
         for fault in self.faults:
             is_restarting = fault.effect_source == "restarts" and not fault.covers(failure.at)
             is_expected = is_restarting or fault.is_failing_over(failure.at)
             if fault.may_explain(failure) and not (is_expected and self.limits.role == "caller"):
                 return True
         return False
+
+    def removals(self, failure: SentRequest) -> list[FaultTimeline]:
+        """Return the faults that took a whole service away, for which a failure is the answer, whatever the limits."""
+        is_probe = self.limits.role == "configured" and not self.limits.is_journey
+        if is_probe or failure.at >= self.works_again:
+            return []
+        return [fault for fault in self.faults if fault.criteria.removes_service and fault.may_explain(failure)]
 
     @property
     def _may_reconnect(self) -> bool:
@@ -264,7 +285,9 @@ class _Route(Value):
         return errors
 
     def excuses(self, failure: SentRequest) -> list[FaultTimeline]:
-        """Return the faults whose failover, allowance or dead pod excuses a failure."""
+        """Return the faults whose failover, allowance, dead pod or missing service excuses a failure."""
+        if removals := self.removals(failure):
+            return removals
         faults = [fault for fault in self.faults if fault.may_explain(failure)]
         if self.limits.role == "caller" and (
             failovers := [each for each in faults if each.is_failing_over(failure.at)]

@@ -41,6 +41,7 @@ from simian_army.measuring import sampling
 from simian_army.measuring.request_stream import RequestSource, RequestStream, SendsRequests
 from simian_army.measuring.sampling import SteadyStateRecord
 from simian_army.measuring.timeline import FaultTimeline, Milestone, effect_source
+from simian_army.measuring.visit_stream import VisitSource
 from simian_army.results.base.measurements import (
     JUDGE,
     Answer,
@@ -62,6 +63,8 @@ The other process was comparing the fault's metrics when it exited, and a compar
 UNTIMED = Reason(Code.TAKEN_OVER, "the process that timed the fault's `allowance` exited, so requests cannot be judged")
 
 UNSENT = Reason(Code.TAKEN_OVER, "the process that sent the test requests exited, so an outage would go unnoticed")
+
+NO_JOURNEY = "{} needs its journeys to work before the fault, and one of them to allow outages"
 
 CUT_SHORT = "the run failed before a probe's late data had arrived"
 
@@ -284,6 +287,9 @@ class RunMeasurements(Struct):
         gaps += record.add_traffic(target, self._with_earlier_uses(sources, fault, tested))
         if outage := next((gap for gap in gaps if gap.code is Code.STEADY_STATE_BROKEN), None):
             return outage
+        if self.context.kinds.criteria(fault).removes_service and not _has_working_journeys(record, sources):
+            why = "; ".join(gap.text for gap in gaps if gap.code is not Code.NO_ROUTE)
+            return Reason(Code.BASELINE_FAILED, ": ".join(filter(None, [NO_JOURNEY.format(fault.kind), why])))
         if gaps:
             self.write(*map(record.unmeasured_event, gaps))
         if record.causes:  # ahead of the intent, so that a new leader knows that it has lost these requests
@@ -317,6 +323,7 @@ class RunMeasurements(Struct):
         measures_target = measures.traffic if stops_service else measures.includes_targets
         if target.platform != "kubernetes" and (journeys or not measures.traffic):  # it has no Service to measure
             return [*(self.caller_traffic(run, fault) if measures.includes_callers else ()), *journeys]
+        measures_target = measures_target and not criteria.removes_service  # its own errors would end the fault
         routes = list[RequestSource | Reason]()
         if measures_target and not criteria.stays_in_service:
             routes += self.context.find_traffic([target, *fault.others])
@@ -325,7 +332,7 @@ class RunMeasurements(Struct):
             routes.append(Reason(Code.NO_ROUTE, text))
         if measures.includes_callers:
             routes += self.caller_traffic(run, fault)
-        if stops_service and measures.callers and not measures_target:
+        if stops_service and measures.callers and not (measures_target or criteria.removes_service):
             text = f"{target.group or target}: the fault takes its Service down, so only callers get requests"
             routes.append(Reason(Code.NO_ROUTE, text))
         return [*routes, *journeys]
@@ -509,6 +516,7 @@ class RunMeasurements(Struct):
         self._review_callers(run, now)
         self._review_pods(run)
         endings = {} if problem else run.record.broken_traffic() | run.record.failed_controls()
+        endings = run.record.answered_outages() | endings
         for target, reason in endings.items() if is_open else ():
             self.revert_faults(run_id, reason, target)
         run.record.follow_slow_routes()
@@ -530,6 +538,8 @@ class RunMeasurements(Struct):
         run.ended = now if run.ended is None else run.ended
         if run.recovered is None and progress.has_recovered:
             run.recovered = now
+            for target in list(run.targets):
+                run.record.note(target, "recovered", self.context.clock.now().timestamp())
             if now > run.ended:  # pods that have just turned ready may fail their first requests
                 run.record.speed_up()
 
@@ -672,6 +682,13 @@ def seconds_to_recover(context: MeasureContext, fault: Fault) -> float:
     options = context.kinds.options.get(fault.kind)
     delays = (options.effect_takes, options.detection_takes) if options else ()
     return context.recovery_limit.total_seconds() + sum(takes(fault) for takes in delays if takes)
+
+
+def _has_working_journeys(record: SteadyStateRecord, sources: Sequence[RequestSource]) -> bool:
+    """Return True if every journey among these sources has a healthy baseline, and one of them allows outages."""
+    journeys = [source for source in sources if isinstance(source, VisitSource)]
+    are_healthy = all(journey.template.probe in record.streams for journey in journeys)
+    return are_healthy and any(journey.allows_outages for journey in journeys)
 
 
 def _no_probes(_targets: Sequence[Target]) -> Sequence[Answer]:

@@ -441,6 +441,13 @@ class SteadyStateRecord(Struct):
                 reasons |= dict.fromkeys(self.decided_by(name), unknown_steady_state(record.verdict.finding.detail))
         return reasons
 
+    def answered_outages(self) -> dict[str, Reason]:
+        """Return the faults that took a whole service away, and have shown that it is needed, by target ID."""
+        reasons = dict[str, Reason]()
+        for name, record in self._probes().items():
+            reasons |= dict.fromkeys(record.verdict.needs, Reason(Code.COMPLETED, f"{name} failed without the target"))
+        return reasons
+
     def broken_traffic(self) -> dict[str, Reason]:
         """Find the faults that must end because requests to an affected Service are failing.
 
@@ -711,6 +718,8 @@ class SteadyStateRecord(Struct):
         if any(record.verdict.excused_by for record in list(self.probes.values())):
             if any(timeline.criteria.stays_in_service for timeline in timelines):
                 return "some requests failed, but after the fault's allowance none hung, and the callers recovered"
+            if any(timeline.criteria.removes_service for timeline in timelines):
+                return "requests failed while the service was down, and there was no outage after it had returned"
             if any(timeline.criteria.is_failover for timeline in timelines):
                 return "requests failed during the failover, and there was no outage after it"
             return "requests failed within the fault's allowance, and there was no outage after it"
@@ -736,7 +745,9 @@ def _limits(source: RequestSource) -> RouteLimits:
     if not isinstance(source, VisitSource):
         return limits
     role = "cut-off pod" if source.meets_cut_off_pod else limits.role
-    return replace(limits, role=role, timeout=min(source.step_timeouts), steps=len(source.step_timeouts))
+    return replace(
+        limits, role=role, timeout=min(source.step_timeouts), steps=len(source.step_timeouts), is_journey=True
+    )
 
 
 def _usual_limits(source: RequestSource) -> RouteLimits:

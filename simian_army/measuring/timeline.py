@@ -12,7 +12,9 @@ from simian_army.core.model.entities import Fault
 from simian_army.core.util.values import Value, replace
 from simian_army.results.base.sent_requests import SentRequest
 
-type Milestone = Literal["intended", "redirecting", "injected", "took effect", "observed", "reverting", "ended"]
+type Milestone = Literal[
+    "intended", "redirecting", "injected", "took effect", "observed", "reverting", "ended", "recovered"
+]
 
 EFFECT_MARGIN = 5.0
 """The seconds before a reported effect that the baseline leaves out. Reports lag, and a node's clock may be ahead."""
@@ -43,6 +45,7 @@ class FaultTimeline(Value):
     - ``intent``: a time just before the injection. ``injected``: when the injection returned.
     - ``redirected``: a time just before the fault's Service was redirected to proxy pods.
     - ``effect``, ``revert``: when the fault's effect began, and when its revert did. ``ended``: when that finished.
+    - ``recovered``: when its workloads had recovered, or had run out of time.
     - ``follows_step``: the same probes measured an earlier fault of a game day, whose requests are not this one's.
     - ``superseded``: when a game day began its next step, after this fault had got its result.
     - ``observed``: when the engine saw the effect, or else when the fault ended. The allowance counts from then.
@@ -67,6 +70,7 @@ class FaultTimeline(Value):
     baseline: float = 0.0
     baseline_end: float = inf
     settles_within: float = SETTLES_WITHIN
+    recovered: float | None = None
 
     @property
     def has_injectors(self) -> bool:
@@ -96,7 +100,7 @@ class FaultTimeline(Value):
         """When the fault's allowance ends."""
         return inf if self.observed is None else self.observed + (self.criteria.allowance or 0)
 
-    def reach(self, milestone: Milestone, at: float) -> FaultTimeline:
+    def reach(self, milestone: Milestone, at: float) -> FaultTimeline:  # noqa: C901 - a table
         """Return the timeline once the fault has reached a milestone. If that is reported twice, the first counts."""
         match milestone:
             case "intended":
@@ -116,6 +120,8 @@ class FaultTimeline(Value):
                 return replace(self, revert=self.revert or at)
             case "ended":
                 return replace(self, observed=self.observed or at, ended=self.ended or at)
+            case "recovered":
+                return replace(self, recovered=self.recovered or at)
         return timeline._with_effect(at) if shows_effect and self.effect is None else timeline
 
     def may_explain(self, failure: SentRequest) -> bool:

@@ -25,12 +25,14 @@ class VisitSource(RequestSource, kw_only=True):
     - ``find_halt``: returns why no more visits may start; empty if they may.
     - ``optional_target``: the ID of the fault's target, if the journey must work without its workload.
     - ``meets_cut_off_pod``: some visits reach a pod that the fault cuts off from a dependency.
+    - ``allows_outages``: the journey lets a fault take a whole service away.
     """
 
     step_timeouts: tuple[float, ...]
     find_halt: Callable[[], str] = str
     optional_target: str = ""
     meets_cut_off_pod: bool = False
+    allows_outages: bool = False
 
     @property
     def has_long_timeout(self) -> bool:

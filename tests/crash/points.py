@@ -111,9 +111,9 @@ SELECTED = {
 CASES = tuple(
     Case(kind, PARAMS.get(kind, {}), SELECTED.get(kind, {}))
     for kind, plugin in installed("fault").items()
-    if plugin.origin.startswith("simian-army ") and kind not in ("container-kill", "exec")
+    if plugin.origin.startswith("simian-army ") and kind not in ("container-kill", "exec", "service-outage")
 )
-"""All fault kinds but those that need a real container."""
+"""All fault kinds but those that need a real container or a journey. `scale-down` has the same change and revert."""
 
 WIDER_REACH = (
     Case("node-drain", {"partial": True}, SPARE, "partial"),

@@ -97,6 +97,13 @@ class WorldWithSiblings(KubernetesWorld):
         return target
 
 
+def world_with_claims() -> KubernetesWorld:
+    """Return a cluster whose StatefulSets keep their data on volume claims."""
+    (statefulset,) = target_objects("statefulset", "store")
+    statefulset["spec"]["volumeClaimTemplates"] = [{"metadata": {"name": "data"}}]
+    return KubernetesWorld(like={"statefulset": statefulset})
+
+
 def world_with_clients() -> KubernetesWorld:
     """Return a cluster in which a Service selects the pods of every new Deployment."""
     spec = {"selector": dict(OPT_IN_LABELS), "ports": [{"port": 80}]}
@@ -110,6 +117,7 @@ SPECIAL_WORLDS: Mapping[str, Any] = {
     "service-latency": partial(world_with_service, *DEFINITIONS, *SERVICE_USERS),
     "packet-latency": world_with_service,
     "outbound-blackhole": WorldWithSiblings,
+    "service-outage": world_with_claims,
     "test-pod": world_with_clients,
 }
 """The worlds of the kinds that need more than others."""
@@ -129,6 +137,7 @@ PARAMETERS: Mapping[str, Sequence[FaultCase]] = {
         FaultCase({"ports": [443, 80], "timeout": 0, "stream": "both"}),
     ],
     "scale-down": [FaultCase({"to": 0}), FaultCase({"to": "50%"}, "statefulset")],
+    "service-outage": [FaultCase(), FaultCase(target_kind="statefulset")],
     "rollout-restart": [FaultCase(), FaultCase(target_kind="statefulset"), FaultCase(target_kind="daemonset")],
     "instance-latency": [
         FaultCase({"sources": ["10.0.0.0/24", "db.example.com"]}),

@@ -242,6 +242,12 @@ REFUSED: dict[str, list[tuple[FakePort, Json, str]]] = {
         (pod(policies=[policy("Egress")]), {"peers": {"app": "a"}}, "for egress.* would allow .* direction: ingress$"),
         (pod(policies=[policy("Ingress", "Egress")]), {}, "for ingress and egress, .* the existing policy allows$"),
     ],
+    "service-outage": [
+        (workload("statefulset"), {}, "is a StatefulSet without a volume claim"),
+        (workload(template={"spec": {"containers": [{"name": "a", "image": "redis:8"}]}}), {}, "runs Redis without a"),
+        (workload("deployment", KEDA), {}, "KEDA"),
+        (workload("statefulset", **DELETES_CLAIMS), {}, "would delete PVCs"),
+    ],
     "node-cordon": [(node(unschedulable=True), {}, "already cordoned")],
     "node-drain": [(node(), {"grace": "3"}, "whole number of seconds")],
     "node-taint": [

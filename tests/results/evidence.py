@@ -6,6 +6,7 @@ from simian_army.core.evidence.fault_evidence import (
     Release,
     SharedFailure,
     UnschedulablePod,
+    VisitEvidence,
     WorkloadEvidence,
 )
 from simian_army.core.evidence.packets import PacketEvidence
@@ -65,6 +66,13 @@ EXAMPLES = {
             workload(pod_signs=("pod unready",)),
             criteria=PassCriteria(target=("effect",), cut_port=6379),
             packets=PacketEvidence(packets=5, is_optional=True),
+        ),
+        "failed",
+    ),
+    "optional_service": (
+        evidence(
+            criteria=PassCriteria(target=("effect",), removes_service=True),
+            probes=(route(failing_seconds=4, visits=VisitEvidence("order", is_optional=True)),),
         ),
         "failed",
     ),

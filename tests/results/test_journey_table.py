@@ -43,7 +43,9 @@ def outcome(fault, workload, *, result="clean", days_ago=0, run="", first_succes
     probe = ProbeEvidence("journey order", FRONTEND, visits=visits, **{"requests": 35, **route})
     target = WorkloadEvidence(workload, "target", shutdowns=((GONE - 30, GONE),))
     caller = WorkloadEvidence(CHECKOUT, "caller", connections_delayed=was_delayed)
-    criteria = PassCriteria(delay_ms=300 if fault == "service-latency" else 0)
+    criteria = PassCriteria(
+        delay_ms=300 if fault == "service-latency" else 0, removes_service=fault == "service-outage"
+    )
     data = OutcomeData(
         outcome=result, fault=fault, evidence=FaultEvidence((target, caller), probes=(probe,), criteria=criteria)
     )

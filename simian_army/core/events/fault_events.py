@@ -85,6 +85,7 @@ def intent_data(fault: Fault, deadline: datetime) -> IntentData:
         undo=fault.undo,
         hold=fault.lifetime.total_seconds(),
         restart_limit=fault.restart_limit.total_seconds(),
+        shutdown_limit=fault.shutdown_limit.total_seconds(),
         is_restart=bool(fault.restart_for),
         deadline=deadline,
         reached=fault.groups,

@@ -44,6 +44,8 @@ class PassCriteria(PublicValue, omit_defaults=True):
       fail.
     - ``cut_port``: the port from which the target pod is cut off. Test requests then go to that pod and to a sibling,
       and ``results/verdict/outbound.py`` judges them.
+    - ``removes_service``: the target loses all its pods, to show whether a journey needs it. The first outage of a
+      route ends the fault, and is no failure. The ``hold`` counts from when the effect is no longer ``under_way``.
     """
 
     target: tuple[Sign, ...] = ()
@@ -61,6 +63,7 @@ class PassCriteria(PublicValue, omit_defaults=True):
     allowance: float | None = None
     stays_in_service: bool = False
     cut_port: int = 0
+    removes_service: bool = False
 
     def signs_for(self, role: str) -> tuple[Sign, ...]:
         """Return the signs that count for a ``target``, an ``affected`` workload or a ``caller``."""

@@ -13,7 +13,9 @@ from simian_army.core.model.targets import ObjectReference
 from simian_army.core.util.text import counted, join_first
 from simian_army.core.util.values import Value, replace
 
-TRAFFIC_FAULTS = frozenset({"service-latency", "dependency-latency", "route-fault", "network-partition"})
+TRAFFIC_FAULTS = frozenset(
+    {"service-latency", "dependency-latency", "route-fault", "network-partition", "service-outage"}
+)
 """The built-in faults that declare ``affects_callers``. Readers of stored events know only a fault's name."""
 
 CALLERS = "callers"
@@ -39,6 +41,7 @@ class EvidenceKind(StrEnum):
     DEPENDENCY = "dependency"  # declared in an annotation, or exercised by a resilience test
     SHARED = "shared"  # an address in a widely shared ConfigMap
     WORD = "word"  # the Service's name, which may mean something else
+    INDIRECT = "indirect"  # it calls a caller, which gives it a veto only if the fault takes the whole Service away
 
 
 class CallEvidence(Value):
@@ -91,7 +94,7 @@ class KnownCallers(Value):
 
     - ``gaps`` describes anything that could not be read. If there are gaps, some callers may be missing.
     - ``unsearched`` describes the optional sources that were not searched, with the remedy.
-    - ``indirect`` maps each indirect caller to the next workload on its path. Indirect callers have no veto.
+    - ``indirect`` maps each indirect caller to the next workload on its path. They have a veto only as ``members``.
     - ``have_veto`` is True if the fault delays or breaks its callers' requests.
     - ``paths`` has the calls that test requests follow.
     """

@@ -156,6 +156,8 @@ class Fault:
       ignores the value that a monkey proposes.
     - ``restart_limit``: the time allowed for restarting the target's callers, once before ``hold`` and once after it;
       0 if they are not restarted. Only the engine sets it.
+    - ``shutdown_limit``: the time allowed for the target's pods to terminate, if ``hold`` counts from then. Only the
+      engine sets it.
     - ``restart_for``: for an eviction that restarts a caller, the run that it is part of. Only the engine sets it.
     - ``sizes``: the pod count to which each group of unknown desired size must recover. Only the engine sets it.
     - ``left_running``: why a partial drain leaves pods running, by workload. Only the engine sets it.
@@ -178,11 +180,12 @@ class Fault:
     sizes: Mapping[str, int] = dataclasses.field(default_factory=dict, compare=False, repr=False)
     left_running: Mapping[str, str] = dataclasses.field(default_factory=dict, compare=False, repr=False)
     memberships: Mapping[str, PriorMembership] = dataclasses.field(default_factory=dict, compare=False, repr=False)
+    shutdown_limit: timedelta = dataclasses.field(default=timedelta(0), compare=False, repr=False)
 
     @property
     def lifetime(self) -> timedelta:
-        """The time from recording the fault to its deadline: ``hold``, and the restarts before and after it."""
-        return self.hold + 2 * self.restart_limit
+        """The time from recording the fault to its deadline: ``hold``, and any shutdown or restarts around it."""
+        return self.shutdown_limit + self.hold + 2 * self.restart_limit
 
 
 class Finding(PublicValue):

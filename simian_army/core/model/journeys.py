@@ -17,6 +17,8 @@ UUID = "uuid"
 BASELINE_VISITS = 20
 """The visits before a fault, and the fewest that show that a journey works. A caller's route gets as many requests."""
 
+OUTAGE_FAULT = "service-outage"
+
 _VARIABLE = r"\{\{\s*(?P<variable>[^{}]*?)\s*\}\}"
 _PLACEHOLDER = re.compile(rf"{_VARIABLE}|\$\{{(?:env|file):[^}}]*\}}")
 

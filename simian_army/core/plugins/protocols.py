@@ -30,6 +30,7 @@ from simian_army.core.model.entities import (
     Selector,
     Target,
 )
+from simian_army.core.model.journeys import JourneyReach
 from simian_army.core.model.kubernetes.capacity import NodeLoad, Replacements
 from simian_army.core.model.measure_options import MeasureOptions
 from simian_army.core.model.owner_retests import AwaitedFix, RequestedRetest
@@ -71,6 +72,8 @@ class Scene(PublicValue):
     - ``waived``: the limits that a person has waived, such as ``cooldown``.
     - ``injected_at``: when an active fault was injected; None for a proposed fault.
     - ``by_hand``: True if a person requested the fault without a configured monkey.
+    - ``measures``: what the run measures. ``journeys``: the configured journeys, with the workloads that they cover.
+    - ``is_outage``: True if the fault takes a whole workload away, which needs the consent of a journey.
     - ``zone_shifts``: the kinds of active fault that shift traffic away from a zone.
     - ``is_retest``: True if an owner requested this fault. ``is_own_retest``: it retests the target's own failure.
     """
@@ -103,6 +106,9 @@ class Scene(PublicValue):
     zone_shifts: Sequence[str] = ()
     is_own_retest: bool = False
     is_retest: bool = False
+    measures: MeasureOptions = MeasureOptions()
+    journeys: Sequence[JourneyReach] = ()
+    is_outage: bool = False
 
 
 class Guard(Protocol):

@@ -80,7 +80,8 @@ def read_fault(ledger: Ledger, run: str, target: str, workload: str, role: Role)
 
     restart_limit = timedelta(seconds=intent.restart_limit)
     fault, _ = fault_of(event)
-    return replace(fault, hold=fault.hold - 2 * restart_limit, restart_limit=restart_limit), targets
+    hold = fault.hold - 2 * restart_limit - timedelta(seconds=intent.shutdown_limit)
+    return replace(fault, hold=hold, restart_limit=restart_limit), targets
 
 
 def _read_failed_outcomes(context: MeasureContext, run: str, fault: Fault) -> list[AuditEvent]:

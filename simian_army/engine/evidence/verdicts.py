@@ -12,7 +12,7 @@ from simian_army.core.events.severity import BAD
 from simian_army.core.evidence.fault_evidence import FaultEvidence, Role, WorkloadEvidence
 from simian_army.core.evidence.real_work import UserRequests, WorkerProgress
 from simian_army.core.fault_options import NOBODY
-from simian_army.core.model.callers import callers_of, may_name
+from simian_army.core.model.callers import EvidenceKind, callers_of, may_name
 from simian_army.core.model.entities import Fault
 from simian_army.core.model.kubernetes.pods import members_of
 from simian_army.core.model.reasons import Code, Reason
@@ -124,7 +124,8 @@ class Verdicts(Value):
             progress=tuple(worker for worker in work.progress if not _was_scaled_to_zero(worker, pods)),
             has_unread_counters=bool(work.gap),
         )
-        checked_callers = {caller.group for caller in callers_of(ended.fault.target) if not caller.is_hidden}
+        direct = [each for each in callers_of(ended.fault.target) if each.evidence.kind is not EvidenceKind.INDIRECT]
+        checked_callers = {caller.group for caller in direct if not caller.is_hidden}
         report = replace(pods.report, gaps=(*pods.report.gaps, work.gap)) if pods.report and work.gap else pods.report
         on_paths = {name for probe in measured.probes if probe.path for name in (probe.recipient, probe.workload)}
         return Collected(evidence, report, pods.callers | measured.callers | work.callers | checked_callers | on_paths)

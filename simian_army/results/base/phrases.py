@@ -42,6 +42,7 @@ _PREDICATES: Mapping[str, str] = {
     "zone-outage": "was taken out of service",
     "zone-shift": "was shifted away from a zone",
     "scale-down": "was scaled down",
+    "service-outage": "lost all its pods",
     "rollout-restart": "was restarted",
     "network-partition": "was cut off from the network",
     "cpu-hog": "was put under CPU pressure",

@@ -449,9 +449,9 @@ def _fault(intent: AuditEvent) -> FaultRecord:
     hold = 0.0
     with suppress(KeyError, TypeError, ValueError):
         intact = IntentData.from_json(intent.data, strict=True)
-        hold_without_restarts = float(intact.hold) - 2 * data.restart_limit
+        requested_hold = float(intact.hold) - 2 * data.restart_limit - data.shutdown_limit
         deadline = intact.deadline
-        hold = hold_without_restarts
+        hold = requested_hold
     about = target_name(intent), data.fault, intent.at, deadline, hold, data.group
     limit = timedelta(seconds=data.recovery_limit or 0)
     return FaultRecord(

@@ -25,6 +25,7 @@ from simian_army.results.base.phrases import duration_text, short_names
 from simian_army.results.explain.cloud_causes import cloud_causes
 from simian_army.results.explain.observations import Observation, Rank, most_telling, pod_subject, quote
 from simian_army.results.explain.pod_notes import NAMED
+from simian_army.results.explain.removed_services import broken_promise_cause
 from simian_army.results.explain.request_causes import describe_counted_errors, request_cause
 from simian_army.results.verdict.outbound import outbound_cause
 from simian_army.results.verdict.real_work import failing_services, stalled_workers
@@ -151,6 +152,8 @@ def _cause_with_healthy_pods(evidence: FaultEvidence, workload: WorkloadEvidence
     for worker in stalled_workers(evidence):
         if worker.workload == workload.name:
             return _stall_cause(worker, evidence.recovery_limit)
+    if cause := broken_promise_cause(evidence, workload.name):
+        return cause
     if evidence.criteria.cut_port:
         return outbound_cause(evidence) if workload.role == "target" else None
     # Counters are too coarse to show a cause, and a few failed test requests may have another.

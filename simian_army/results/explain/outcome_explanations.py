@@ -41,6 +41,7 @@ from simian_army.results.explain.cloud_causes import cloud_notes, to_declare_cal
 from simian_army.results.explain.outcomes import outcome_kind, read_outcome, workload_results
 from simian_army.results.explain.packet_notes import packet_warnings
 from simian_army.results.explain.pod_notes import NAMED, crash_reason, excuse_notes
+from simian_army.results.explain.removed_services import broken_promise_headline, explain_answer
 from simian_army.results.explain.retest_status import RetestStage, RetestStatus, retest_advice
 from simian_army.results.explain.user_impact import (
     NOT_MEASURED,
@@ -62,6 +63,7 @@ from simian_army.results.verdict.outbound import (
 )
 from simian_army.results.verdict.real_work import failing_services, stalled_workers
 from simian_army.results.verdict.real_work_notes import annotation_notes
+from simian_army.results.verdict.removed_services import broken_promises
 from simian_army.results.verdict.rules import counter_gaps, waited_too_long
 
 _DOUBTS: Mapping[Code, str] = {
@@ -231,6 +233,8 @@ class _Outcome(Value):
             return self._failure()
         if kind == "inconclusive":
             return self._doubt()
+        if self.owned is None and (answer := explain_answer(self.evidence)):
+            return answer
         is_outbound = self.evidence.criteria.cut_port and self._target in self._with("passed")
         return self._outbound_pass() if is_outbound else self._pass()
 
@@ -314,13 +318,15 @@ class _Outcome(Value):
             _Harm.UNSCHEDULABLE: waited_too_long(workload, self.evidence.recovery_limit),
             _Harm.STALLED: any(worker.workload == workload.name for worker in stalled_workers(self.evidence)),
             _Harm.REQUESTS: self._broken([workload.name]) or workload.name in failing,
-            _Harm.DEPENDENT: needs_optional_dependency(self.evidence),
+            _Harm.DEPENDENT: needs_optional_dependency(self.evidence) or broken_promises(self.evidence),
         }
         return next((harm for harm, is_shown in signs.items() if is_shown), None)
 
     def _failure_headline(self, harm: _Harm, workloads: str) -> str:
         fault = self._fault
         start = harm.value.format(workloads=workloads)
+        if harm is _Harm.DEPENDENT and self.owned is None and (headline := broken_promise_headline(self.evidence)):
+            return headline
         if harm is _Harm.RESTART and self.data.coded_detail.code is Code.RESTART_HARM:
             return f"{start} after the run restarted its pods."
         broken = [probe for probe in self.evidence.probes if probe.state == "broken" and probe.workload in self.results]

@@ -1,6 +1,5 @@
 """Derive from the ledger how a journey fares if each workload on its way loses a pod, is slow, or is down."""
 
-import math
 from collections.abc import Iterable, Iterator, Mapping, Sequence
 from datetime import datetime
 from typing import Literal
@@ -12,19 +11,18 @@ from simian_army.core.events.payloads.faults import IntentData
 from simian_army.core.events.payloads.results import OutcomeData
 from simian_army.core.evidence.fault_evidence import FaultEvidence, ProbeEvidence, VisitEvidence
 from simian_army.core.model.entities import Json
-from simian_army.core.model.journeys import BASELINE_VISITS, JourneyReach, probe_name
+from simian_army.core.model.journeys import BASELINE_VISITS, OUTAGE_FAULT, JourneyReach, probe_name
 from simian_army.core.model.reasons import Code
 from simian_army.core.model.targets import parse_group
 from simian_army.core.model.tested_workloads import is_other_cluster
 from simian_army.core.util.values import Value, replace
 from simian_army.ledger.ledger import SqlLedger
 from simian_army.results.fleet.coverage import MAX_AGE, why_outdated
+from simian_army.results.verdict.removed_services import broken_routes, works_without_target
 
 type Column = Literal["pod_loss", "delay", "outage"]
 
 COLUMNS: tuple[Column, ...] = ("pod_loss", "delay", "outage")
-
-OUTAGE_FAULT = "service-outage"
 
 POD_LOSS_FAULTS = frozenset({"pod-evict", "pod-delete", "instance-terminate", "task-stop"})
 
@@ -153,7 +151,7 @@ def _cells_of(judged: AuditEvent, journey: str) -> Iterator[tuple[str, Column, J
     column: Column
     if data.fault == OUTAGE_FAULT:
         column = "outage"
-        decided = _outage_cell(cell, evidence, route, route.visits)
+        decided = _outage_cell(cell, evidence, route)
     elif data.fault in POD_LOSS_FAULTS:
         column = "pod_loss"
         decided = _with_failures(cell, route) or (cell if route.requests >= BASELINE_VISITS else None)
@@ -172,18 +170,10 @@ def _with_failures(cell: JourneyCell, route: ProbeEvidence) -> JourneyCell | Non
     return replace(cell, state="lost") if route.failed else None
 
 
-def _outage_cell(
-    cell: JourneyCell, evidence: FaultEvidence, route: ProbeEvidence, visits: VisitEvidence
-) -> JourneyCell | None:
-    if route.state == "broken" or route.failing_seconds:
+def _outage_cell(cell: JourneyCell, evidence: FaultEvidence, route: ProbeEvidence) -> JourneyCell | None:
+    if route in broken_routes(evidence):
         return replace(cell, state="fails")
-    # Until its last pod has gone, the workload may still serve the connections that are open.
-    gone = max((ended for _, ended in evidence.workloads[0].shutdowns), default=math.inf)
-    successes = [at for at in visits.last_successes if at >= gone]
-    has_failed_meanwhile = any(int(gone) <= at <= max(successes, default=0) for at in route.failed_at)
-    if len(successes) >= BASELINE_VISITS and not has_failed_meanwhile:
-        return cell
-    return _with_failures(cell, route)
+    return cell if works_without_target(evidence, route) else _with_failures(cell, route)
 
 
 def _delay_cell(

@@ -8,7 +8,7 @@ from simian_army.core.evidence.fault_evidence import FaultEvidence
 from simian_army.core.evidence.real_work import RequestGap, UserRequests, WorkerProgress
 from simian_army.core.util.grouping import group_by
 from simian_army.core.util.values import replace
-from simian_army.results.verdict.real_requests import is_covered, judge_requests
+from simian_army.results.verdict.real_requests import RequestJudgement, is_covered, judge_requests
 
 UNCOUNTED_OUTAGE: tuple[RequestGap, ...] = ("vanished traffic", "no ready pod")
 """The gaps that point to an outage whose requests the proxy did not count."""
@@ -33,17 +33,17 @@ def with_readiness(counted: UserRequests, without_ready_pod: Container[str]) -> 
 
 def failing_services(evidence: FaultEvidence) -> list[UserRequests]:
     """Return the Services whose real requests fail the fault."""
-    return [each for each in evidence.user_requests if judge_requests(each, _allowance(evidence)) == "failed"]
+    return [each for each in evidence.user_requests if _judge(evidence, each) == "failed"]
 
 
 def lossy_services(evidence: FaultEvidence) -> list[UserRequests]:
     """Return the Services that lost real requests without failing the fault."""
-    return [each for each in evidence.user_requests if judge_requests(each, _allowance(evidence)) == "lost requests"]
+    return [each for each in evidence.user_requests if _judge(evidence, each) == "lost requests"]
 
 
 def inconclusive_services(evidence: FaultEvidence) -> list[UserRequests]:
     """Return the Services whose errors may have another cause, or were not seen to end."""
-    return [each for each in evidence.user_requests if judge_requests(each, _allowance(evidence)) == "inconclusive"]
+    return [each for each in evidence.user_requests if _judge(evidence, each) == "inconclusive"]
 
 
 def covered_services(evidence: FaultEvidence) -> list[UserRequests]:
@@ -126,6 +126,13 @@ def without_duplicates(services: Iterable[UserRequests]) -> list[UserRequests]:
 
 def _able_to_pass(evidence: FaultEvidence) -> list[UserRequests]:
     return [each for each in evidence.user_requests if not each.can_only_fail]
+
+
+def _judge(evidence: FaultEvidence, counted: UserRequests) -> RequestJudgement:
+    """Judge a Service's requests. If a fault takes a whole service away, only errors that last can count against it."""
+    judgement = judge_requests(counted, _allowance(evidence))
+    is_expected = evidence.criteria.removes_service and not counted.is_still_failing
+    return "lost requests" if is_expected and judgement in ("failed", "inconclusive") else judgement
 
 
 def _allowance(evidence: FaultEvidence) -> float:

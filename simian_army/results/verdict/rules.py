@@ -51,6 +51,7 @@ from simian_army.results.verdict.real_work import (
     stalled_workers,
 )
 from simian_army.results.verdict.real_work_notes import describe_counts, describe_doubt
+from simian_army.results.verdict.removed_services import broken_promises
 from simian_army.results.verdict.retests import judge_retest
 from simian_army.results.verdict.routes import (
     NO_WORKLOAD,
@@ -287,6 +288,15 @@ def optional_dependency(evidence: FaultEvidence) -> Iterator[Failure]:
         yield _failure_of(workload, reason, None)
 
 
+def optional_service(evidence: FaultEvidence) -> Iterator[Failure]:
+    """A journey broke during the outage of a service that it lists as optional."""
+    target = evidence.workloads[0].name
+    for journey in broken_promises(evidence):
+        reason = Reason(Code.STEADY_STATE_BROKEN, f"{journey.name} needs {target}, which it lists as optional")
+        began = min((failure.first for failure in journey.failures), default=None)
+        yield replace(_failure_of(journey.workload or target, reason, began), is_of_requests=True)
+
+
 FAILURE_RULES: Sequence[Callable[[FaultEvidence], Iterator[Failure]]] = (
     later_harm,
     crash,
@@ -299,6 +309,7 @@ FAILURE_RULES: Sequence[Callable[[FaultEvidence], Iterator[Failure]]] = (
     user_errors,
     stalled_worker,
     optional_dependency,
+    optional_service,
 )
 
 

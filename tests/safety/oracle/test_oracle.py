@@ -38,11 +38,22 @@ PARTS = 4
 SCENES_PER_CONFIG = 250
 
 
-WITHOUT_RULE = {"select", "conformity", "policies", "overlap", "callers", "preemption", "by-hand", "data-loss"}
+WITHOUT_RULE = {
+    "select",
+    "conformity",
+    "policies",
+    "overlap",
+    "callers",
+    "preemption",
+    "by-hand",
+    "data-loss",
+    "outage",
+}
 """Guards that only pass on what a query, our own rules, a simulated scheduler or another tool found.
 
 ``by-hand`` applies only to faults without a monkey, and every generated fault has one. No generated pod has
-volumes, so ``data-loss`` has a table of its own in ``tests/stories/guards/test_data_loss.py``.
+volumes, so ``data-loss`` has a table of its own in ``tests/stories/guards/test_data_loss.py``. No generated
+configuration has a journey, so ``outage`` has its own in ``tests/stories/chaos/test_service_outage.py``.
 """
 
 

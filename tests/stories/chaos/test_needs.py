@@ -31,7 +31,7 @@ FAULTS = [
     for name, plugin in installed("fault").items()
     if plugin.origin.startswith("simian-army ")
     and plugin.options.platform == "kubernetes"
-    and not plugin.options.is_test
+    and not (plugin.options.is_test or plugin.options.needs_journey)
 ]
 TARGETS = {
     "node": "node/node-a",

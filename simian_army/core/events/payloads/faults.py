@@ -125,6 +125,7 @@ class IntentData(FaultData):
     - ``approved``: who approved the fault.
     - ``spare``: the kubectl command that stops the fault or excludes its workload from faults.
     - ``restart_limit``: the seconds allowed for each of the two restarts of the callers. ``hold`` includes both.
+    - ``shutdown_limit``: the seconds allowed for pods to terminate first, which ``hold`` includes too.
     - ``is_restart``: True for an eviction that restarts such a caller.
     - ``is_retest``: True if a workload's owner requested the run.
     - ``callers``: the known callers of a latency, route or partition fault.
@@ -167,6 +168,7 @@ class IntentData(FaultData):
     approved: str = text("approved", optional=True)
     spare: str = text("spare", optional=True)
     restart_limit: float = stored("restart_limit", (int, float), 0.0, optional=True)
+    shutdown_limit: float = stored("shutdown_limit", (int, float), 0.0, optional=True)
     is_restart: bool = flag("is_restart", optional=True)
     is_retest: bool = flag("is_retest", optional=True)
     callers: Sequence[Caller] = values("callers", tuple[Caller, ...], ())

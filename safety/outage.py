@@ -1,0 +1,95 @@
+"""The ``outage`` guard: a workload loses all its pods only for a journey, and while nothing else disturbs that."""
+
+from collections.abc import Iterator, Mapping, Sequence
+from typing import ClassVar
+
+from msgspec import field
+
+from simian_army.core.events.attempts import Attempt
+from simian_army.core.model.entities import Decision, Fix
+from simian_army.core.model.journeys import JourneyReach
+from simian_army.core.model.reasons import Code
+from simian_army.core.model.targets import group_label
+from simian_army.core.plugins.protocols import Scene
+from simian_army.core.util.printed_commands import simian
+from simian_army.core.util.values import Value
+from simian_army.safety.blast_radius import harmed_targets
+from simian_army.safety.quorum import Refusal
+
+_WAIT = Fix("wait", "wait until the other fault has its result")
+
+
+class OutageGuard(Value):
+    """Deny faults that take a whole service away unless a journey allows it, or that would overlap such an outage.
+
+    The ``quorum`` and ``budget`` guards rely on this one when they lift their limits for that fault.
+    ``are_outages`` maps each fault kind to whether it takes a whole workload away.
+    """
+
+    name: ClassVar[str] = "outage"
+    setting: ClassVar[str] = "journeys"
+    tenant_text: ClassVar[str] = "no journey allowed the outage, or it would have overlapped another fault"
+    faults_only: ClassVar[bool] = True
+    when_recorded: ClassVar[bool] = True
+    are_outages: Mapping[str, bool] = field(default_factory=dict)
+
+    def __call__(self, scene: Scene) -> Decision:
+        """Return a denial with the first obstacle, if there is one."""
+        refusals = [*(_journey_refusals(scene) if scene.is_outage else ()), *self._overlaps(scene)]
+        if refusals:
+            first = refusals[0]
+            return Decision(self.name, allowed=False, reason=first.reason, fix=first.fix, code=first.code)
+        reason = "a journey allows it" if scene.is_outage else "no outage of a whole service overlaps this fault"
+        return Decision(self.name, allowed=True, reason=reason)
+
+    def _overlaps(self, scene: Scene) -> Iterator[Refusal]:
+        """Yield a refusal for each unfinished fault if either is an outage whose journeys cover the other."""
+        if not scene.journeys:
+            return
+        own = set(map(group_label, harmed_targets(scene)))
+        guarded = _covered_with(scene.journeys, scene.fault.target.group) if scene.is_outage else set()
+        for other in filter(_is_unfinished, scene.recent):
+            shared = guarded.intersection((other.group or other.name, *other.groups))
+            if self.are_outages.get(other.kind):
+                shared |= own & _covered_with(scene.journeys, other.group)
+            if shared:
+                rule = "the outage of a whole service never overlaps another fault on its journey"
+                yield Refusal(f"{other.kind} on {other.name} is not over, and {rule}", _WAIT, Code.UNSETTLED)
+
+
+def _journey_refusals(scene: Scene) -> Iterator[Refusal]:
+    workload = scene.fault.target.group
+    covering = _covering(scene.journeys, workload)
+    to_check = Fix("command", "check the journeys", value=simian("check"))
+    for reach in scene.journeys:
+        name = reach.journey.name
+        if reach.requires(workload):
+            yield Refusal(f"the journey {name} requires {workload}", Fix("other", "choose another target"))
+        elif reach.gaps:
+            yield Refusal(f"it is unknown what the journey {name} covers: could not read {reach.gaps[0]}", to_check)
+        elif reach.unknown and reach in covering:
+            yield Refusal(f"the journey {name} has an unknown name: {next(iter(reach.unknown.values()))}", to_check)
+
+    if not covering:
+        fix = Fix("setting", "add a journey with `outages: true` that calls it, or lists it as `optional`", "journeys")
+        yield Refusal(f"no journey covers {workload}, so nothing would show whether users need it", fix)
+    elif not any(reach.journey.outages for reach in covering):
+        key = f"journeys.{covering[0].journey.name}.outages"
+        fix = Fix("setting", f"set {key}: true", key, "true")
+        yield Refusal(f"no journey that covers {workload} allows outages", fix)
+    if not scene.measures.includes_callers:
+        fix = Fix("other", "omit --no-measure and `traffic: false`, and leave a monkey's `callers` on")
+        yield Refusal("measuring is off, so nothing would end the outage when users notice it", fix)
+
+
+def _is_unfinished(attempt: Attempt) -> bool:
+    return attempt.open and not attempt.is_test
+
+
+def _covering(journeys: Sequence[JourneyReach], workload: str) -> list[JourneyReach]:
+    return [reach for reach in journeys if workload in reach.covered]
+
+
+def _covered_with(journeys: Sequence[JourneyReach], workload: str) -> set[str]:
+    """Return the workloads of all journeys that cover this one."""
+    return set[str]().union(*(reach.covered for reach in _covering(journeys, workload)))
