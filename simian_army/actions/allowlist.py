@@ -41,7 +41,7 @@ ALLOWED: Mapping[str, tuple[str, ...]] = {
     "resume": ("reason", "as_json"),
     "revert": ("run", "every", "reason", "as_json"),
     "status": ("verbose", "as_json"),
-    "suggest": ("target", "namespace", "file"),
+    "suggest": ("target", "journey", "namespace", "file"),
     "why": ("target", "namespace", "verbose", "as_json"),
 }
 """The permitted parameters of each command, by their names in the command's function.

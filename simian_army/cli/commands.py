@@ -35,7 +35,7 @@ GROUPS: Mapping[str, Mapping[str, str]] = {
     },
     "Run a game day": {
         "inject": "Inject one fault into one target, immediately.",
-        "suggest": "Generate a game day for one workload.",
+        "suggest": "Generate a game day for one workload or journey.",
         "gameday": "Run the steps of a game day file in order.",
         "day": "Pause, continue, stop or watch a running game day.",
         "approve": "Approve a run that another operator has requested.",

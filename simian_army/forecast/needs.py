@@ -74,7 +74,7 @@ def find_needs(context: CheckContext, monkey: ConfiguredMonkey, neighbours: Neig
     needs = [*find_platform_needs(context, monkey, fault.kind, fault.target.scope)]
     required = _required_params(context, fault)
     needs += required
-    labelled = _as_if_labelled(context)
+    labelled = as_if_labelled(context)
     try:
         attempt = _easiest_attempt(context, labelled, monkey, neighbours, fault)
     except (Refused, PlatformError) as error:  # the blast radius is unknown, so no guard can be asked about it
@@ -166,7 +166,8 @@ def _lacks_label(decision: Decision) -> bool:
     return not decision.allowed and decision.fix is not None and decision.fix.change == "label"
 
 
-def _as_if_labelled(context: CheckContext) -> CheckContext:
+def as_if_labelled(context: CheckContext) -> CheckContext:
+    """Return a context whose guards allow a fault on the targets that only lack an opt-in label."""
     wrapped = (OPT_IN, BlastRadiusGuard.name)
     guards = [_AsIfLabelled(guard) if guard.name in wrapped else guard for guard in context.guards]
     return dataclasses.replace(context, guards=Guards(guards))

@@ -157,7 +157,7 @@ def plugin_command(context: str, fleet_namespace: str) -> str:
 
 def with_plugin(text: str) -> str:
     """In a pod of the chart, rewrite the ``simian`` commands in ``text`` so that they work on the reader's machine."""
-    namespace = _chart_namespace()
+    namespace = chart_namespace()
     if not namespace:
         return text
 
@@ -167,7 +167,7 @@ def with_plugin(text: str) -> str:
     return _IN_TEXT.sub(rewrite, text)
 
 
-def _chart_namespace() -> str:
+def chart_namespace() -> str:
     """Return the release's namespace if this process runs in a pod of the chart, and otherwise an empty string."""
     namespace = os.environ.get("SIMIAN_NAMESPACE", "")
     if not namespace or remote_user():
@@ -180,7 +180,7 @@ def how_to_grant(fault: str, platform: str) -> str:
     """Return how to give the fleet the permissions of a fault that none of its monkeys uses."""
     if platform == "aws":
         return f"grant the policy that `{simian('iam --fault {}', fault)}` prints"
-    if _chart_namespace():
+    if chart_namespace():
         return f"add {fault} to the chart value rights.faults"
     rbac = simian("rbac --fault {}", fault)
     return f"grant the permissions that `{rbac}` prints, or add {fault} to the chart value rights.faults"
@@ -241,7 +241,7 @@ def _program() -> str:
 
 def config_option() -> str:
     """Return the ``-c`` option for printed commands. Its path is absolute, so that it works from any directory."""
-    if _chart_namespace():  # the plug-in needs no configuration
+    if chart_namespace():  # the plug-in needs no configuration
         return ""
     config = current_destination().config
     if config == UNKNOWN.config:

@@ -110,14 +110,18 @@ def nowhere(scope: str, platform: str, commands: CommandBuilder) -> str:
     return commands.label(namespace, ("namespace", scope), OPT_OUT, "true")
 
 
+def place_to_label(target: Target, fix: Fix) -> tuple[str, str]:
+    """Return the kind and name of the object on which a fix sets its label."""
+    kind, name = fix.place
+    return (kind, name or target.name) if kind else _owner(target)
+
+
 def _change(target: Target, denied: Decision, commands: CommandBuilder) -> str:
     fix = denied.fix
     if fix is None:
         return _change_for_step(denied.guard)
     if fix.change == "label":
-        kind, name = fix.place
-        place = (kind, name or target.name) if kind else _owner(target)
-        command = commands.label(target, place, fix.key, fix.value, fix.kept)
+        command = commands.label(target, place_to_label(target, fix), fix.key, fix.value, fix.kept)
         return f"{fix.text}: {command}" if fix.text else command
     if fix.change == "command":
         return f"{fix.text}: {fix.value}" if fix.text else str(fix.value)

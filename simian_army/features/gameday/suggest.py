@@ -14,6 +14,7 @@ from simian_army.config.safety import Safety
 from simian_army.core.model.entities import Decision, Finding, Selector, Target
 from simian_army.core.model.kubernetes.label_selectors import compile_query
 from simian_army.core.model.kubernetes.workload_facts import PLACEMENT, PastFault, history_of, placement_of
+from simian_army.core.model.proxy_faults import PROXY_POD_FAULTS
 from simian_army.core.model.targets import NamedScope, find_by_name, resolve
 from simian_army.core.plugins.discovery import pick
 from simian_army.core.plugins.optional_methods import needs_of
@@ -228,7 +229,7 @@ class _Answers(Value):
 
     - ``answers``: the step injects the fault directly.
     - ``monkeys``: the step runs a configured monkey that injects the fault. Only monkeys that have steady-state probes
-      and need no approval are considered.
+      and need no approval are considered. For a delay, they must also restart its callers.
     """
 
     answers: Mapping[str, MonkeyAnswer]
@@ -241,17 +242,18 @@ class _Answers(Value):
         """Check every candidate step against the guards. Each kind of target is fetched from the platform only once."""
         configured = {each.step.fault: _monkey(monkeys, each.step, workload.scope) for each in possible}
         measured = {name: monkey for name, monkey in monkeys.by_name.items() if name in context.steady_states}
+        restarting = {name for name, monkey in measured.items() if monkey.measures.restart_callers}
         namespace = workload.scope if workload.platform == KUBERNETES else ""
         report = WhyReport(context, {**measured, **configured}, namespace=namespace)
         targets = {each.step.fault: find_by_name(each.step.target, report.found[each.step.fault]) for each in possible}
         answers = {id_: report.about(target) for id_, target in {t.id: t for t in targets.values()}.items()}
         by_kind = {kind: {answer.entry: answer for answer in answers[target.id]} for kind, target in targets.items()}
-        by_monkey = {
-            answer.fault: answer
-            for found in by_kind.values()
-            for name, answer in found.items()
-            if name in measured and answer.target is not None and not answer.approval
-        }
+        by_monkey = dict[str, MonkeyAnswer]()
+        for found in by_kind.values():
+            for name, answer in found.items():
+                is_suitable = name in (restarting if answer.fault in PROXY_POD_FAULTS else measured)
+                if is_suitable and answer.target is not None and not answer.approval:
+                    by_monkey[answer.fault] = answer
         return cls({kind: found[kind] for kind, found in by_kind.items()}, by_monkey)
 
     def waivers(self, steps: Sequence[SuggestedStep]) -> frozenset[str]:

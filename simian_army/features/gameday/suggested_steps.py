@@ -11,6 +11,8 @@ from simian_army.agent.game_day_steps import Step
 from simian_army.core.events.payloads.older_keys import EXPECTATIONS
 from simian_army.core.model.entities import Selector, Target
 from simian_army.core.model.kubernetes.workload_facts import PastFault
+from simian_army.core.model.measure_options import MeasureOptions
+from simian_army.core.model.proxy_faults import PROXY_POD_FAULTS
 from simian_army.core.model.targets import group_names
 from simian_army.core.model.waivers import waive_options
 from simian_army.core.plugins.protocols import Platform
@@ -132,7 +134,9 @@ def possible_steps(about: WorkloadContext) -> list[SuggestedStep]:
 
 
 def _held(name: str, fault: str, target: str, **params: object) -> Step:
-    return Step(name=name, fault=fault, target=target, params=params, hold=HOLD)
+    # Open connections bypass a delay, and nearly every client keeps its connections open.
+    measures = MeasureOptions(restart_callers=fault in PROXY_POD_FAULTS)
+    return Step(name=name, fault=fault, target=target, params=params, hold=HOLD, measures=measures)
 
 
 def by_urgency(steps: Sequence[SuggestedStep], faults: Sequence[PastFault]) -> list[SuggestedStep]:
@@ -178,28 +182,36 @@ def write_suggestion(suggestion: Suggestion) -> str:
     about = suggestion.workload
     workload = group_names(about)[2] if about.platform == "aws" and about.group else f"{about.scope}/{about.name}"
     lines = [
-        *_comment(
+        *comment_lines(
             f"A game day for {workload if about.platform == 'aws' else about}. "
             f"For the file format, see {manual_page('reference/game-days.md')}"
         ),
-        *_comment(suggestion.note),
+        *comment_lines(suggestion.note),
         f"name: {json.dumps(f'{workload} survives small and large failures')}",
         *_steady_state(suggestion),
-        "steps:",
+        *step_lines(suggestion.steps),
     ]
-    for suggested in suggestion.steps:
-        lines += [*_comment(suggested.reason, "  "), *_step(suggested.step)]
     if suggestion.left_out:
-        lines += ["", *_comment("These faults were omitted because safety guards would deny them:")]
-        lines += [line for kind, why in suggestion.left_out.items() for line in _comment(f"- {kind}: {why}", more="  ")]
+        lines += ["", *comment_lines("These faults were omitted because safety guards would deny them:")]
+        lines += [
+            line for kind, why in suggestion.left_out.items() for line in comment_lines(f"- {kind}: {why}", more="  ")
+        ]
     return "\n".join(lines) + "\n"
+
+
+def step_lines(steps: Sequence[SuggestedStep]) -> Iterator[str]:
+    """Yield the ``steps`` of a game day's file, each after its reason."""
+    yield "steps:"
+    for suggested in steps:
+        yield from comment_lines(suggested.reason, "  ")
+        yield from _step(suggested.step)
 
 
 def _steady_state(suggestion: Suggestion) -> list[str]:
     about = suggestion.workload
     if about.platform == "aws":
         advice = "This game day checks only that the AWS resources recover. To check your application too, add:"
-        return [*_comment(advice), "# steady_state: [{http: YOUR-HEALTH-PAGE, recovers_within: 2m}]"]
+        return [*comment_lines(advice), "# steady_state: [{http: YOUR-HEALTH-PAGE, recovers_within: 2m}]"]
     probe = f"{{workload: {about.scope}/{about.name}, within: {_duration(suggestion.within)}}}"
     return ["steady_state:", f"  - {probe}  # the workload must recover within this time after each fault"]
 
@@ -215,13 +227,15 @@ def _step(step: Step) -> Iterator[str]:
         yield f"    params: {json.dumps(step.params)}"
     if step.hold:
         yield f"    hold: {_duration(step.hold)}"
+    if step.measures.restart_callers and not step.monkey:
+        yield "    restart_callers: true"
     if step.pause:
         yield f"    pause: {_duration(step.pause)}  # matches safety.budget.cooldown"
     if step.expect != INJECTED:
         yield f"    expect: {EXPECTATIONS.get(step.expect, step.expect)}"
 
 
-def _comment(text: str, indent: str = "", more: str = "") -> list[str]:
+def comment_lines(text: str, indent: str = "", more: str = "") -> list[str]:
     """Wrap text into YAML comment lines. Continuation lines are indented by ``more``."""
     return [f"{indent}# {line}" for line in wrap_text(text, WIDTH, more)]
 

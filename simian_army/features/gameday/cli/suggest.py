@@ -1,4 +1,4 @@
-"""``simian suggest``: generate a game day plan for one workload."""
+"""``simian suggest``: generate a game day plan for one workload, or for a journey."""
 
 from __future__ import annotations
 
@@ -9,6 +9,8 @@ import typer
 
 from simian_army.app.context import open_context, read_config_for_reading
 from simian_army.app.fleet import build_fleet
+from simian_army.core.util.errors import UsageError
+from simian_army.features.gameday.cli.suggest_journey import suggest_journey
 from simian_army.features.gameday.suggest import suggest_game_day
 from simian_army.features.gameday.suggested_steps import write_suggestion
 from simian_army.terminal import output
@@ -16,8 +18,14 @@ from simian_army.terminal.options import DEFAULT_CONFIG, ConfigFile, Namespace, 
 
 
 def suggest(
-    target: Annotated[str, typer.Argument(help="A Deployment or StatefulSet (such as shop/web), or an AWS resource.")],
+    target: Annotated[
+        str,
+        typer.Argument(help="A Deployment or StatefulSet (such as shop/web), or an AWS resource.", show_default=False),
+    ] = "",
     *,
+    journey: Annotated[
+        str | None, typer.Option("--journey", metavar="NAME", help="Fill the missing cells of this journey's table.")
+    ] = None,
     namespace: Namespace = None,
     file: Annotated[
         Path | None,
@@ -31,7 +39,16 @@ def suggest(
 
     The steps are based on the workload's resources, its past faults, and what the guards allow. The command changes
     nothing in the cluster.
+
+    With --journey, the steps take each of the journey's services away, and then delay those that it works without. The
+    command also prints the settings and labels that those steps lack.
     """
+    if bool(target) == (journey is not None) or (namespace and not target):
+        raise UsageError("name either a workload, such as shop/web, or a journey with --journey NAME")
+    if journey is not None:
+        suggest_journey(config, journey, file)
+        return
+
     with (
         open_context(read_config_for_reading(config)) as context,
         output.working("finding faults to suggest ..."),
