@@ -30,7 +30,7 @@ from simian_army.platforms.kubernetes.service_address import (
     workload_of,
 )
 from simian_army.safety.probes.nearest_routes import NearestRoutes, find_nearest_routes
-from simian_army.safety.probes.traffic import ServiceClient, reachable
+from simian_army.safety.probes.traffic import ServiceClient, not_http, reachable
 
 _UNKNOWN_KIND = Reason(Code.NO_SERVICE, "the caller's pods have no Deployment, StatefulSet or DaemonSet")
 
@@ -60,7 +60,9 @@ class CallerTraffic(Struct):
             yield from (replace(source, path=path, find_excuse=find_excuse) for source in sources)
         for group, gap in nearest.gaps.items():
             if group not in visited:
-                yield replace(gap, text=f"{group}: {gap}", seen=gap.text)
+                yield replace(
+                    gap, text=f"{group}: {gap}", seen=gap.text, workload=group if gap.code is Code.NO_ROUTE else ""
+                )
 
     def gaps(self, paths: CallPaths) -> Mapping[str, Reason]:
         """Return why each caller would be measured neither by its own routes nor by those of its callers."""
@@ -92,7 +94,7 @@ class CallerTraffic(Struct):
             except SimianError as error:
                 return Reason(Code.UNREADABLE, str(error))
 
-        return find_nearest_routes(paths, read_routes)
+        return find_nearest_routes(paths, read_routes, is_doubtful=lambda sources: bool(sources[0].other_protocol))
 
     def _sources(self, group: str, pods: Sequence[Target]) -> list[RequestSource] | Reason:
         """Return a ``RequestSource`` for each route of one calling workload, or the reason why it gets no requests."""
@@ -170,6 +172,8 @@ def routes_of(workload: Json, address: ServiceAddress) -> list[str] | Reason:
     if len(paths) > MAX_ROUTES or not all(map(is_path, paths)):
         text = f"the annotation {REQUESTS} must list at most {MAX_ROUTES} paths, such as '/products, /cart'"
         return Reason(Code.INVALID_PATH, text)
+    if not paths and address.other_protocol:
+        return not_http(address.other_protocol)
     if not paths:
         return Reason(Code.NO_ROUTE, f"the caller needs an annotation such as {REQUEST}=/products")
     return paths

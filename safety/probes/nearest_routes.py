@@ -22,8 +22,13 @@ class NearestRoutes[T](Value):
     gaps: Mapping[str, Reason]
 
 
-def find_nearest_routes[T](paths: CallPaths, read_routes: Callable[[str], T | Reason]) -> NearestRoutes[T]:
-    """Return the nearest callers that have routes. ``read_routes`` returns one caller's, or why it has none."""
+def find_nearest_routes[T](
+    paths: CallPaths, read_routes: Callable[[str], T | Reason], is_doubtful: Callable[[T], bool] = lambda _routes: False
+) -> NearestRoutes[T]:
+    """Return the nearest callers that have routes. ``read_routes`` returns one caller's, or why it has none.
+
+    The search continues past a caller whose routes are doubtful, such as a path on a gRPC port.
+    """
     routes = dict[str, T]()
     gaps = dict[str, Reason]()
     queue = deque(sorted(paths.direct - paths.hidden))
@@ -31,16 +36,18 @@ def find_nearest_routes[T](paths: CallPaths, read_routes: Callable[[str], T | Re
     while queue:
         caller = queue.popleft()
         found = read_routes(caller)
-        if not isinstance(found, Reason):
-            if len(routes) < MOST_WORKLOADS:
-                routes[caller] = found
-            else:
-                gaps[caller] = TOO_MANY
-            continue
+        if isinstance(found, Reason):
+            gaps[caller] = found
+            # A workload without pods passes on no calls, and its callers would be outside our network too.
+            is_last = found.code in (Code.NO_PODS, Code.OUTSIDE_CLUSTER)
+        elif len(routes) < MOST_WORKLOADS:
+            routes[caller] = found
+            is_last = not is_doubtful(found)
+        else:
+            gaps[caller] = TOO_MANY
+            is_last = True
 
-        gaps[caller] = found
-        # A workload without pods passes on no calls, and its callers would be outside our network too.
-        if found.code in (Code.NO_PODS, Code.OUTSIDE_CLUSTER) or len(routes) == MOST_WORKLOADS:
+        if is_last or len(routes) == MOST_WORKLOADS:
             continue
         room = MAX_INDIRECT - len(seen - paths.direct)  # each one costs API requests, while the fault waits
         further = [name for name in paths.visible_callers(caller) if name not in seen][:room]

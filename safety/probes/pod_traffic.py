@@ -42,6 +42,11 @@ def find_pod_traffic(
     if isinstance(service, Reason):
         yield replace(service, text=f"{target.group}: {service}")
         return
+    if not service.path and service.other_protocol:
+        yield Reason(
+            Code.NO_SERVICE, f"{target.group}: it speaks {service.other_protocol}, so it gets no test requests"
+        )
+        return
     if not service.path:
         yield Reason(Code.NO_ROUTE, f"{target.group}: it has no {REQUEST} annotation")
         return

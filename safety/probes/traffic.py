@@ -6,14 +6,17 @@ import socket
 from collections.abc import Iterator, Sequence
 from contextlib import closing
 from datetime import timedelta
+from functools import partial
+from http.client import BadStatusLine, RemoteDisconnected
 from ipaddress import ip_address
 
 from simian_army.core.evidence.delay_times import LONGEST_WAIT
 from simian_army.core.model.entities import Target
-from simian_army.core.model.reasons import Code, Reason
+from simian_army.core.model.reasons import NO_REASON, Code, Reason
 from simian_army.core.model.targets import MOST_WORKLOADS, endpoints_of, is_harmed
 from simian_army.core.util.clock import Clock
 from simian_army.core.util.http_client import HttpClient, HttpResponse
+from simian_army.core.util.http_deadline import root_cause
 from simian_army.core.util.values import Value, replace
 from simian_army.measuring.owner_limits import DEFAULT_TIMEOUT, NO_LIMITS, OwnerLimits, limits_of_workload
 from simian_army.measuring.request_stream import RequestSource, Response, error_of
@@ -28,6 +31,8 @@ from simian_army.sidecar.proxy_pod.messages import OWN_PROBE
 
 SUCCESS = range(200, 400)
 """The status codes that count as success, as in the kubelet's HTTP probes. Redirects are not followed."""
+
+UNKNOWN_PROTOCOL = "a protocol other than HTTP"
 
 GATEWAY_ERRORS = (502, 503, 504)
 
@@ -71,7 +76,15 @@ class ServiceClient(Value):
         unit: Unit = "requests" if self.address.path else "connections"
         limits = self.limits.applied_to(self.usual_timeout)
         return RequestSource(
-            template, self.send, self.timeout, unit=unit, group=group, limits=limits, read_stalls=STALLS.read
+            template,
+            self.send,
+            self.timeout,
+            unit=unit,
+            group=group,
+            limits=limits,
+            read_stalls=STALLS.read,
+            other_protocol=self.address.other_protocol,
+            find_fallback=partial(self._find_fallback, group),
         )
 
     def timed_source(self, group: str) -> RequestSource:
@@ -101,6 +114,25 @@ class ServiceClient(Value):
             return Response(fine=True, detail=detail, took=took, status=response.status)
         return replace(Response.of_error_status(response.status, detail, took), is_from_mesh=_is_from_mesh(response))
 
+    def _find_fallback(self, group: str) -> RequestSource | Reason:
+        """If the server does not respond in HTTP, return a source of connections, or why a caller gets none."""
+        protocol = self.address.other_protocol
+        try:
+            self._exchange()
+        except OSError as error:
+            cause = root_cause(error.__cause__ or error)
+            is_garbled = isinstance(cause, BadStatusLine) and not isinstance(cause, RemoteDisconnected)
+            # A mesh cuts the connections that it does not allow, so that alone shows nothing about the protocol.
+            if self.address.path and (is_garbled or (protocol and error_of(error) == "cut")):
+                return self._connections(group, protocol or UNKNOWN_PROTOCOL)
+        return NO_REASON
+
+    def _connections(self, group: str, protocol: str) -> RequestSource | Reason:
+        if self.caller or self.address.blocking_server:
+            gap = not_http(protocol)
+            return replace(gap, text=f"{group}: {gap}", seen=gap.text)
+        return replace(self, address=replace(self.address, path="", other_protocol=protocol)).source(group)
+
     def _exchange(self) -> HttpResponse | None:
         """Send the request and return the response. If there is no URL path, just connect and return None."""
         if not self.address.path:
@@ -111,6 +143,11 @@ class ServiceClient(Value):
             if not self.caller:  # a latency fault must not count these requests as a client's
                 headers[OWN_PROBE] = "1"
             return client.request("GET", self.address.path, None, headers, timeout=self.timeout, limit=LIMIT)
+
+
+def not_http(protocol: str) -> Reason:
+    """Return why a workload that speaks another protocol gets no test requests."""
+    return Reason(Code.NOT_HTTP, f"it speaks {protocol}, so it is measured through an HTTP caller or a journey")
 
 
 def _is_from_mesh(response: HttpResponse) -> bool:

@@ -259,7 +259,7 @@ def _measuring_needs(
         labels = _label_needs(context, monkey, fault, pods)
         needs = [replace(need, text=f"{purpose}, its owner must opt in") for need in labels]
         if gap := gaps.get(caller.group):
-            text = f"{purpose}, name one of its routes that calls {fault.target}"
+            text = f"{purpose}, name an HTTP route that leads through it to {fault.target}"
             needs.append(_with_change("annotation", text, pods[0], gap) if gap.fix else Need("note", gap.reason))
         else:
             needs += _indirect_needs(context, labelled, monkey, scene, caller.group)

@@ -5,6 +5,7 @@ from __future__ import annotations
 from collections.abc import Sequence
 from http import HTTPStatus
 
+from simian_army.core.model.reasons import NO_REASON, Reason
 from simian_army.measuring.outages import FAILURES, find_outages
 from simian_army.measuring.request_stream import RATE, RequestSource, RequestStream
 
@@ -39,6 +40,12 @@ def is_healthy(stream: RequestStream) -> bool:
 def has_succeeded(stream: RequestStream) -> bool:
     """Return True if any request of the baseline succeeded. Otherwise, the route may never have worked for us."""
     return any(not (request.has_failed or request.is_unknown) for request in stream.history)
+
+
+def find_fallback(stream: RequestStream) -> RequestSource | Reason:
+    """Return what replaces a route whose server does not speak HTTP; ``NO_REASON`` if it may."""
+    has_responded = any(request.status for request in stream.history) or has_succeeded(stream)
+    return NO_REASON if has_responded else stream.source.find_fallback()
 
 
 def has_only_server_errors(stream: RequestStream) -> bool:

@@ -70,7 +70,8 @@ def with_requests(probe: ProbeEvidence, stream: RequestStream, fault: FaultTimel
     probe = with_failures(probe, own, fault)
     probe = _with_deflections(probe, history, list(stream.throttled), fault)
     if not totals.is_evidence:
-        return replace(probe, connections=len(own) if probe.only_connects else 0)
+        connections = len(own) if probe.only_connects else 0
+        return replace(probe, connections=connections, other_protocol=stream.source.other_protocol)
     # Response times are compared with those before the first step, so only the other steps' failures are left out.
     requests = [request for request in history if not (request.has_failed and fault) or fault.includes(request)]
     probe = compare_requests(replace(probe, requests=len(own)), requests, fault)

@@ -129,6 +129,9 @@ class RequestSource(Value):
     - ``path``: how a caller's requests reach the fault's target. ``known_uses``: the workloads that they surely reach.
     - ``journey``: the journey's name, if each request is one of its visits.
     - ``find_excuse``: reads whether another user's change explains a failure, given the workloads of the run's targets.
+    - ``other_protocol``: what the port seems to speak instead of HTTP, if anything.
+    - ``find_fallback``: if no request has succeeded, checks whether that is because of the protocol. If so, it returns
+      a source to use instead, or the reason why there is none.
     """
 
     template: Answer
@@ -147,6 +150,8 @@ class RequestSource(Value):
     known_uses: frozenset[str] = frozenset()
     journey: str = ""
     find_excuse: Callable[[Container[str]], Reason] = lambda _ours: NO_REASON
+    other_protocol: str = ""
+    find_fallback: Callable[[], RequestSource | Reason] = lambda: NO_REASON
 
     @property
     def accountable(self) -> str:

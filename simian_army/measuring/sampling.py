@@ -169,8 +169,13 @@ class SteadyStateRecord(Struct):
                 self.probes[name] = ProbeRecord(stream.source.template)
                 self._add("before", _answer(stream.source, stream.history))
                 self.streams[name] = stream
-            else:
+            elif not (fallback := baseline.find_fallback(stream)):
                 gaps.append(self._describe_baseline(stream))
+            elif isinstance(fallback, Reason):
+                gaps.append(fallback)
+            else:
+                del named[name]
+                gaps += self.add_traffic(target, [fallback])
         for name in named.keys() & self.streams.keys():
             self.causes[name] |= {target.id}
             self._add_path(target, named[name])

@@ -40,7 +40,7 @@ from simian_army.platforms.kubernetes.service_address import (
 from simian_army.results.base.phrases import short_names
 from simian_army.results.verdict.real_work_notes import NO_INGRESSES
 from simian_army.safety.probes.callers import routes_of
-from simian_army.safety.probes.traffic import reachable
+from simian_army.safety.probes.traffic import not_http, reachable
 from simian_army.safety.protected import protection
 
 MOST_LINES = 20
@@ -163,6 +163,9 @@ def _add_test_requests(
     address = reachable(address_of(manifest, services), cluster)
     if isinstance(address, Reason):
         measurement.gaps.append(address.text)
+        return
+    if address.other_protocol:  # an annotated path is tried, but will probably get no HTTP response
+        measurement.gaps.append(not_http(address.other_protocol).text)
         return
     targets = [f"to {address.path}"] if options.includes_targets and address.path else []
     routes = routes_of(manifest, address) if options.includes_callers else []

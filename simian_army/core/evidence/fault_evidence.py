@@ -199,7 +199,8 @@ class ProbeEvidence(Value, omit_defaults=True):
     - ``requests``: the number of HTTP requests; 0 for any other kind of probe.
     - ``shows_delay``: about as many requests as the fault delays were slower by half of its delay, or failed, and
       fewer were after the revert.
-    - ``only_connects``: it opened TCP connections, and sent no requests.
+    - ``only_connects``: it opened TCP connections, and sent no requests. ``other_protocol``: what the port speaks
+      instead of HTTP, if that is known.
     - ``had_allowed_outage``: it failed, but recovered within its ``recovers_within``.
     - ``used_allowance``: requests failed within an allowance or a ``tolerance``, or too sparsely for an outage.
     - ``failed_at``: the seconds, as Unix times, in which a failed request was sent.
@@ -255,6 +256,7 @@ class ProbeEvidence(Value, omit_defaults=True):
     known_uses: tuple[str, ...] = ()
     has_other_suspect: bool = False
     long_waits: int = 0
+    other_protocol: str = ""
 
     @property
     def recipient(self) -> str:

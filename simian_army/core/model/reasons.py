@@ -74,6 +74,7 @@ class Code(StrEnum):
     BASELINE_FAILED = "baseline-failed"
     TOO_MANY_WORKLOADS = "too-many-workloads"
     NO_ROUTE = "no-route"
+    NOT_HTTP = "not-http"  # a workload speaks another protocol, so only its callers can get test requests
     NO_PODS = "no-pods"
     ROUTE_FAILING = "route-failing"  # an indirect caller's route had an outage before the fault
     CALLER_NOT_OPTED_IN = "caller-not-opted-in"
@@ -103,14 +104,15 @@ class Reason(Value):
     """The reason for a decision or an event, as a machine-readable ``code`` and a human-readable ``text``.
 
     If part of the text describes an observed state or error, ``seen`` holds just that part, so that other
-    messages can reuse it. For a halt, ``scope`` is the halted namespace, or empty if the whole fleet is halted. An
-    instance with empty text is falsy and stands for "no reason".
+    messages can reuse it. For a halt, ``scope`` is the halted namespace, or empty if the whole fleet is halted.
+    ``workload`` is the caller that lacks a route. An instance with empty text is falsy and stands for "no reason".
     """
 
     code: Code
     text: str
     seen: str = ""
     scope: str = ""
+    workload: str = ""
 
     def __bool__(self) -> bool:
         return bool(self.text)
@@ -125,10 +127,10 @@ NO_REASON = Reason(Code.OTHER, "")
 def reason_json(key: str, reason: Reason) -> dict[str, Any]:
     """Serialise a reason for an event's payload.
 
-    The text is stored under ``key``. The other fields, if set, go under ``<key>_code``, ``<key>_seen`` and
-    ``<key>_scope``.
+    The text is stored under ``key``. The other fields, if set, go under ``<key>_code``, ``<key>_seen``,
+    ``<key>_scope`` and ``<key>_workload``.
     """
-    optional = {f"{key}_seen": reason.seen, f"{key}_scope": reason.scope}
+    optional = {f"{key}_seen": reason.seen, f"{key}_scope": reason.scope, f"{key}_workload": reason.workload}
     code = {f"{key}_code": str(reason.code)} if reason else {}
     return {key: reason.text, **code, **{name: value for name, value in optional.items() if value}}
 
@@ -144,7 +146,7 @@ def read_reason(data: Mapping[str, Any], key: str, subject: str = "") -> Reason:
     if not text:
         return NO_REASON
     if code := data.get(f"{key}_code"):
-        return Reason(Code(code), text, str(data.get(f"{key}_seen", "")), str(data.get(f"{key}_scope", "")))
+        return Reason(Code(code), text, *(str(data.get(f"{key}_{part}", "")) for part in ("seen", "scope", "workload")))
     return derive_reason(subject or key, text)
 
 

@@ -8,7 +8,7 @@ from functools import partial
 from simian_army.core.model.call_paths import CallPaths
 from simian_army.core.model.entities import Decision, Fault, Fix, Target
 from simian_army.core.model.journeys import visited_callers
-from simian_army.core.model.reasons import Code
+from simian_army.core.model.reasons import Code, Reason
 from simian_army.core.plugins.protocols import ConfiguredMonkey, Scene
 from simian_army.core.util.printed_commands import kubectl
 from simian_army.core.util.values import replace
@@ -51,12 +51,20 @@ def route_denials(
     for group, gap in gaps.items():
         if group in visited:
             continue
-        namespace, kind, name = group.split("/", 2)
         command = ""
-        if gap.code is Code.NO_ROUTE:
+        if caller := _caller_to_annotate(group, gaps, paths):
+            namespace, kind, name = caller.split("/", 2)
             command = kubectl("annotate {} {} --namespace {} simian-army/request=/PATH", kind.lower(), name, namespace)
         denied[group] = _denial(f"it cannot be measured: {gap}", command)
     return denied
+
+
+def _caller_to_annotate(group: str, gaps: Mapping[str, Reason], paths: CallPaths) -> str:
+    """Return the workload that lacks only a route to measure a caller: itself, or else its nearest HTTP caller."""
+    without_route = [name for name, gap in gaps.items() if gap.code is Code.NO_ROUTE]
+    if gaps[group].code is not Code.NOT_HTTP:
+        return group if group in without_route else ""
+    return next((name for name in without_route if (path := paths.path_from(name)) and group in path.via), "")
 
 
 def baseline_denial() -> Decision:

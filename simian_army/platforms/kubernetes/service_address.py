@@ -3,11 +3,12 @@
 from __future__ import annotations
 
 import re
-from collections.abc import Collection, Iterable, Iterator, Mapping, Sequence
+from collections.abc import Collection, Iterable, Mapping
 from functools import partial
 from ipaddress import ip_address
 
 from simian_army.core.model.entities import Json, Target
+from simian_army.core.model.kubernetes.port_protocols import HTTP, protocol_of
 from simian_army.core.model.kubernetes.services import (
     BLOCKING_SERVERS,
     named_ports_of,
@@ -37,7 +38,8 @@ class ServiceAddress(Value):
     """The address of a Service port. ``name`` includes the namespace, as in ``shop/web``.
 
     If there is no HTTP ``path``, probes only test that a connection can be opened. ``blocking_server`` names the
-    port's usual server, if that locks out such clients.
+    port's usual server, if that locks out such clients. ``other_protocol`` is the port's, if it is known and is not
+    plain HTTP.
     """
 
     name: str
@@ -45,6 +47,7 @@ class ServiceAddress(Value):
     port: int
     path: str = ""
     blocking_server: str = ""
+    other_protocol: str = ""
 
     @property
     def url(self) -> str:
@@ -107,12 +110,14 @@ def address_of(workload: Json, services: Collection[Json], pod: Target | None = 
     narrow = [service for service in selecting_pod if service not in whole]
     annotated = [service for service in narrow if _path_of(service) is not None]
     for service in (*annotated, *whole, *narrow):
-        if (ip := _cluster_ip(service)) and (port := next(_ports(service, workload), None)):
+        if (ip := _cluster_ip(service)) and (port := _preferred_port(service, workload)):
             path = annotated_path(workload, service)
             if path and not is_path(path):
                 return Reason(Code.INVALID_PATH, INVALID_REQUEST)
             name = f"{at(service, 'metadata.namespace')}/{_name(service)}"
-            return ServiceAddress(name, ip, int(port["port"]), path, _blocking_server(port, workload))
+            protocol = _protocol(port, workload)
+            other_protocol = "" if protocol == HTTP else protocol
+            return ServiceAddress(name, ip, int(port["port"]), path, _blocking_server(port, workload), other_protocol)
     # Without a selector, a Service's endpoints could be any address.
     if manual := next((service for service in services if not at(service, "spec.selector")), None):
         text = f"the Service {_name(manual)} has no selector, so only its callers can be measured"
@@ -161,19 +166,26 @@ def _cluster_ip(service: Json) -> str:
         return ""
 
 
-def _ports(service: Json, workload: Json) -> Iterator[Json]:
-    """Yield the Service's client-facing TCP ports, with HTTP ports first, and those of blocking servers last."""
-    ports: Sequence[Json] = sorted(
-        items_at(service, "spec.ports"), key=lambda port: (not _is_http(port), bool(_blocking_server(port, workload)))
-    )
-    return (port for port in ports if port.get("protocol", "TCP") == "TCP" and is_for_clients(port))
+def _preferred_port(service: Json, workload: Json) -> Json | None:
+    """Return the Service's client-facing TCP port that is most likely to speak HTTP, and least likely to block us."""
+
+    def rank(port: Json) -> tuple[bool, bool, bool]:
+        protocol = _protocol(port, workload)
+        may_be_raw = str(port.get("name")).startswith("tcp")
+        return protocol != HTTP, bool(_blocking_server(port, workload)), bool(protocol) or may_be_raw
+
+    ports = items_at(service, "spec.ports")
+    usable = [port for port in ports if port.get("protocol", "TCP") == "TCP" and is_for_clients(port)]
+    return min(usable, key=rank, default=None)
+
+
+def _protocol(port: Json, workload: Json) -> str:
+    return protocol_of(port, at(workload, "spec.template") or {})
 
 
 def _blocking_server(port: Json, workload: Json) -> str:
     """Return the server from ``BLOCKING_SERVERS`` that a Service port, or the pods' port behind it, suggests."""
+    if (protocol := _protocol(port, workload)) in BLOCKING_SERVERS.values():
+        return protocol
     target = resolve_port(port, named_ports_of(at(workload, "spec.template") or {}))
     return BLOCKING_SERVERS.get(port["port"]) or BLOCKING_SERVERS.get(target or 0, "")
-
-
-def _is_http(port: Json) -> bool:
-    return str(port.get("appProtocol") or port.get("name")).partition("-")[0] == "http"

@@ -2,12 +2,15 @@
 
 from __future__ import annotations
 
+from collections.abc import Mapping
+
 from simian_army.core.events.event import BY_INJECT
 from simian_army.core.model.reasons import Code
 from simian_army.core.model.targets import WORKLOAD_KINDS, group_as_target
 from simian_army.core.util.printed_commands import kubectl
 from simian_army.results.base.advice import TO_MEASURE
 from simian_army.results.base.explanation import Advice
+from simian_army.results.base.phrases import short_names
 from simian_army.results.base.run_record import FaultRecord, RunRecord
 
 MOST_COMMANDS = 3
@@ -36,11 +39,14 @@ _BY_OBSTACLE = {
 def advise_measuring(run: RunRecord) -> list[Advice]:
     """Return the steps that would get the run's next result measured."""
     probes = [probe for evidence in run.evidence for probe in evidence.probes]
-    only_connected = sorted({probe.workload for probe in probes if probe.only_connects and probe.workload})
-    steps = [_to_name_route(workload) for workload in only_connected[:MOST_COMMANDS]]
+    protocols = {probe.workload: probe.other_protocol for probe in probes if probe.only_connects and probe.workload}
+    without_route = sorted(workload for workload, protocol in protocols.items() if not protocol)
+    steps = [_to_name_route(workload) for workload in without_route[:MOST_COMMANDS]]
+    steps += _to_measure_through_callers(run, {name: protocol for name, protocol in protocols.items() if protocol})
     if any(probe.only_redirects for probe in probes):
         steps.append(_NO_REDIRECT)
-    steps += dict.fromkeys(_BY_OBSTACLE[reason.code] for reason in run.unmeasured if reason.code in _BY_OBSTACLE)
+    obstacles = [reason.code for reason in run.unmeasured if not reason.workload]
+    steps += dict.fromkeys(_BY_OBSTACLE[code] for code in obstacles if code in _BY_OBSTACLE)
     if run.entry == BY_INJECT and any(map(_may_have_unread_balancer, run.injected)):
         return [_BALANCER_METRICS]
     if steps or run.unmeasured:
@@ -62,8 +68,26 @@ def _may_have_unread_balancer(fault: FaultRecord) -> bool:
 
 
 def _to_name_route(workload: str) -> Advice:
+    return _with_annotation(
+        f"Only connections to {short_names(workload)} were tested. To measure requests, name a route", workload
+    )
+
+
+def _to_measure_through_callers(run: RunRecord, protocols: Mapping[str, str]) -> list[Advice]:
+    """Point to the nearest caller that could have a route. ``protocols`` has the targets that do not speak HTTP."""
+    facts = "".join(
+        f"{short_names(workload)} speaks {protocol}. " for workload, protocol in list(protocols.items())[:1]
+    )
+    if caller := next((reason.workload for reason in run.unmeasured if reason.workload), ""):
+        text = f"{facts}To measure requests, name a route of the caller {short_names(caller)} that uses the target"
+        return [_with_annotation(text, caller)]
+    if protocols or any(reason.code is Code.NOT_HTTP for reason in run.unmeasured):
+        return [Advice(f"{facts}To measure requests, name a route of an HTTP caller, or describe a journey")]
+    return []
+
+
+def _with_annotation(text: str, workload: str) -> Advice:
     target = group_as_target(workload)
-    text = f"Only connections to {target.scope}/{target.name} were tested. To measure requests, name a route"
     if target.kind not in WORKLOAD_KINDS:
         return Advice(f"{text} in the annotation `simian-army/request` on its Service")
     command = "annotate --overwrite {} {} -n {} simian-army/request=/PATH"

@@ -68,6 +68,38 @@ def test_the_annotated_service_and_its_http_port_are_preferred():
     assert (chosen.name, chosen.url) == ("shop/www", "http://[fd00::7]:8080")
 
 
+@pytest.mark.parametrize(
+    ("port", "container", "protocol"),
+    [
+        ({"name": "grpc-api"}, {}, "gRPC"),
+        ({"name": "http", "appProtocol": "kubernetes.io/h2c"}, {}, "HTTP/2"),
+        ({"name": "tcp-redis"}, {}, "Redis"),
+        ({"port": 6379}, {}, "Redis"),
+        ({}, {"readinessProbe": {"grpc": {"port": 80}}}, "gRPC"),
+        ({}, {"livenessProbe": {"exec": {"command": ["/bin/grpc_health_probe", "-addr=:80"]}}}, "gRPC"),
+        ({}, {"ports": [{"name": "grpc", "containerPort": 80}]}, "gRPC"),
+        ({}, {"readinessProbe": {"grpc": {"port": 9000}}}, ""),
+        ({"port": 6379}, {"readinessProbe": {"httpGet": {"port": 6379}}}, ""),
+    ],
+)
+def test_a_ports_protocol(port, container, protocol):
+    deployment = workload()
+    deployment["spec"]["template"]["spec"] = {"containers": [container]}
+    assert address_of(deployment, [service(ports=[{"port": 80, **port}])]).other_protocol == protocol
+
+
+@pytest.mark.parametrize("first", ["grpc", "https", "tls", "tcp", "mysql"])
+@pytest.mark.parametrize("second", ["web", "api"])
+def test_a_port_that_may_speak_http_is_preferred(first, second):
+    ports = [{"port": 9000, "name": first}, {"port": 8080, "name": second}]
+    assert address_of(workload(), [service(ports=ports)]).port == 8080
+
+
+@pytest.mark.parametrize("name", ["mysql", "tcp-mariadb", "ssh"])
+def test_a_blocking_server_is_known_by_its_name(name):
+    assert address_of(workload(), [service(ports=[{"port": 6446, "name": name}])]).blocking_server
+
+
 def test_the_invented_addresses_of_the_embedded_cluster_get_no_requests():
     cluster = Mock(find_by_name=lambda *_: workload("/"), list_namespace=lambda *_: [service()])
     cluster.settings = ClusterSettings(embedded=True)

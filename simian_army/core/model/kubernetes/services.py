@@ -11,7 +11,7 @@ from simian_army.core.model.kubernetes.fields import at, items_at
 type NamedPorts = Mapping[tuple[str, str], int]
 """A pod's port numbers, by name and protocol."""
 
-BLOCKING_SERVERS: Mapping[int, str] = {22: "SSH servers", 3306: "MySQL"}
+BLOCKING_SERVERS: Mapping[int, str] = {22: "SSH", 3306: "MySQL"}
 """The servers, by their usual port, that block any IP address that keeps connecting without logging in.
 
 A probe could therefore lock out other pods that share its address.
