@@ -9,6 +9,7 @@ from pathlib import Path
 import pytest
 
 from simian_army.core.model.owner_retests import ANALYSED
+from simian_army.monitoring.notifications.positions import Positions
 from tests.released.snapshot import released_source
 from tests.stories.failures import DELETE_WEB, repair, run_that_fails_two, simian
 from tests.stories.owners import leading
@@ -55,6 +56,7 @@ def test_last_release_agrees_with_an_owners_annotations(tmp_path: Path) -> None:
             finish(leader.app)
             assert leader.retested_by(retest) == "own"
             assert leader.blocked() == {"shop/Deployment/search"}
+            Positions(leader.app.context.ledger, leader.app.context.event_factory).advance({"webhook()/1.1": 1})
 
         assert released(release, shop, "ready", "shop/web", "shop/cart", "shop/front", "--allow-new") == 0
         assert released(release, shop, "ready", "shop/search", "--allow-new") == 3

@@ -68,7 +68,7 @@ class Subscription(Value):
 
     @property
     def gets_updates(self) -> bool:
-        """True if the notifier may be told that a failure is closed or still open."""
+        """True if the notifier may be notified that a failure is closed or still open."""
         return bool(self.owners) or self.is_by_workload or FIXED in self.phases
 
     def includes(self, event: AuditEvent) -> bool:

@@ -1,4 +1,4 @@
-"""What the built-in notifiers report about a delivery, beyond the ``Notifier`` protocol."""
+"""Extensions of the ``Notifier`` protocol, which the built-in notifiers use."""
 
 from collections.abc import Sequence
 from http import HTTPStatus
@@ -16,7 +16,7 @@ REJECTIONS = frozenset(
         HTTPStatus.UNPROCESSABLE_CONTENT,
     }
 )
-"""The statuses that reject a notification for good.
+"""The statuses that reject a notification permanently.
 
 Others, such as 401 and 404, may end when a token or a URL is repaired, or when the receiver has been deployed again.
 """

@@ -98,9 +98,11 @@ class Dispatcher(Struct):
         if self._head is None and not self.is_responsible():
             return
         self._is_closing = True  # the lease has already been released
-        self.wait(grace / 2)
+        clock = self.positions.event_factory.clock
+        deadline = clock.monotonic() + grace
+        self.wait(grace / 2)  # a recipient that hangs must leave time for the others' last events
         self.run_once()
-        self.wait(grace / 2)
+        self.wait(deadline - clock.monotonic())
         self._is_closed = True
         # Otherwise, an event type that is added to `on` would be sent for the rows since the last notification.
         with suppress(LedgerError):
