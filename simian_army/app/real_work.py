@@ -54,7 +54,7 @@ class Counters(Value):
     """The Prometheus server in the ``counters`` section.
 
     ``discovery`` is None if the section has its own selectors, or counts no requests. The ``named`` sources are those
-    selectors, or the ones in ``preset``. Without a discovery's result, they are read for every Service.
+    selectors, or the ones in ``preset``. They are read for a Service in which discovery found nothing, or failed.
     """
 
     server: ProbeServer
@@ -112,8 +112,8 @@ class Counters(Value):
     ) -> tuple[RecentTraffic | None, list[CountedWorkload]]:
         """Return the traffic before a Unix time if it is known, and the workloads with all that its selectors need."""
         traffic = self.discovery.find(at) if self.discovery else None
-        sources = [PRESETS[name].source() for name in traffic.series] if traffic else self.named
-        placeholders = {name for source in sources for name in source.placeholders}
+        discovered = [PRESETS[name].source() for name in traffic.series] if traffic else []
+        placeholders = {name for source in (*discovered, *self.named) for name in source.placeholders}
         return traffic, with_entrances(self.cluster, workloads, placeholders)
 
     def request_readings(
@@ -125,12 +125,13 @@ class Counters(Value):
         unread = UserRequests(workload.name, name, "proxy", lacks_ingresses=workload.ingresses is None)
         if is_taken_down:
             return [_unread(replace(unread, gap="taken down"))]
+        if traffic and traffic.clusters:
+            return [_unread(replace(unread, gap="no series", spans_clusters=True))]
         service = _service(workload, name)
-        if sources := traffic.sources_of(service) if traffic else self.named:
+        discovered = traffic.sources_of(service) if traffic else []
+        if sources := discovered or self.named:
             return [self._request_reading(source, workload, service) for source in sources]
-        if traffic is None:
-            return [_unread(replace(unread, gap="prometheus down"))]
-        return [_unread(replace(unread, gap="no series", spans_clusters=bool(traffic.clusters)))]
+        return [_unread(replace(unread, gap="no series" if traffic else "prometheus down"))]
 
     def progress_reading(self, workload: CountedWorkload) -> Reading:
         """Return the reading of a worker's counter, which must rise again within the recovery limit."""

@@ -16,6 +16,9 @@ from simian_army.counters.samples import scrape_interval, target_of
 from simian_army.counters.scrapes import RequestSamples
 from simian_army.platforms.prometheus_series import Series
 
+USUAL_PERIOD = 60.0
+"""The seconds between two pushes that are assumed for new counters, until they change for the first time."""
+
 LONGEST_PERIOD = 90.0
 """The most seconds between two pushes. Rarer changes are more likely to come from a batch job."""
 
@@ -48,10 +51,14 @@ class _Rhythm(Value):
 
 
 def at_push_times(samples: RequestSamples, baseline_end: float) -> RequestSamples:
-    """Return the samples without the scrapes between two pushes. Only the changes in the baseline decide."""
+    """Return the samples without the scrapes between two pushes.
+
+    Only the changes in the baseline decide, unless the counters are too young to have had two pushes by its end.
+    """
+    is_young = all(series.samples[0][0] > baseline_end - 2 * LONGEST_PERIOD for series in samples.requests)
     targets = group_by(samples.requests, target_of)
-    rhythms = {target: rhythm for target, found in targets.items() if (rhythm := _find_rhythm(found, baseline_end))}
-    if not rhythms:
+    rhythms = {target: _find_rhythm(found, baseline_end, is_young=is_young) for target, found in targets.items()}
+    if not any(rhythms.values()):
         return samples
 
     def thin(found: Sequence[Series]) -> list[Series]:
@@ -66,20 +73,29 @@ def at_push_times(samples: RequestSamples, baseline_end: float) -> RequestSample
     return RequestSamples(thin(samples.requests), thin(samples.errors), thin(samples.unrouted), thin(samples.ambiguous))
 
 
-def _find_rhythm(counters: Sequence[Series], baseline_end: float) -> _Rhythm | None:
-    """Return the rhythm in which one target's counters change, or None if they may change at every scrape."""
+def _find_rises(counters: Sequence[Series], *, is_young: bool) -> dict[float, float]:
+    """Return how much one target's counters changed, by the time of the scrape. Young ones began with a push."""
     rises = defaultdict[float, float](float)
     for series in counters:
+        if is_young:
+            rises[series.samples[0][0]] += series.samples[0][1]
         for (_, earlier), (time, later) in pairwise(series.samples):
             if later != earlier:
                 rises[time] += abs(later - earlier)
-    changes = sorted(time for time in rises if time <= baseline_end)
+    return rises
+
+
+def _find_rhythm(counters: Sequence[Series], baseline_end: float, *, is_young: bool) -> _Rhythm | None:
+    """Return the rhythm in which one target's counters change, or None if they may change at every scrape."""
+    rises = _find_rises(counters, is_young=is_young)
+    changes = sorted(time for time in rises if is_young or time <= baseline_end)
     interval = scrape_interval(counters)
-    if interval is None or len(changes) < 2:
+    if interval is None or len(changes) < (1 if is_young else 2):
         return None
 
     usual_rise = median_low(rises[time] for time in changes)
-    gaps = [round((later - earlier) / interval) for earlier, later in pairwise(changes)]
+    periods = [later - earlier for earlier, later in pairwise(changes)] or [USUAL_PERIOD]
+    gaps = [round(period / interval) for period in periods]
     step = median_low(gaps)
     if step < 2 or step * interval > LONGEST_PERIOD or usual_rise < FEWEST_PER_PUSH:
         return None

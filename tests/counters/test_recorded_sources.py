@@ -40,6 +40,7 @@ COLUMNS = ("healthy", "404s", "refusals", "empty", "500s", "hung")
 VERDICTS = {
     ("haproxy", 'job="haproxy"'): (PASS, PASS, FAIL, FAIL, FAIL, FAIL),
     ("opentelemetry-http-client", PYTHON): (PASS, PASS, FAIL, FAIL, FAIL, FAIL),
+    ("opentelemetry-http-client", JAVA_ALONE): (PASS, PASS, FAIL, FAIL, FAIL, FAIL),
     # The agent does not count a request that Spring cancels at its timeout, so the traffic only vanishes.
     ("opentelemetry-http-client", JAVA_IN_SPRING): (PASS, PASS, FAIL, FAIL, FAIL, OPEN),
     ("opentelemetry-http-client-old", PYTHON): (OPEN, OPEN, FAIL, FAIL, FAIL, FAIL),

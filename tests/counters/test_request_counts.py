@@ -380,3 +380,41 @@ def test_many_ambiguous_statuses_withhold_a_pass(total: Callable[[int], int], is
     counted = count_requests(API, samples, FAULT, (), now=1800)
     assert isinstance(counted, UserRequests)
     assert judge_requests(counted) == ("unproven" if is_ambiguous else "unchanged")
+
+
+def pushed(total, phase=20):
+    """Return what a collector shows of counts that it receives once a minute."""
+    return lambda time: total(time - (time - phase) % 60)
+
+
+def test_pushed_counts_take_their_interval_from_the_baseline():
+    counted, _ = follow([counter(pushed(steady), OFTEN)])
+    assert counted.requests == counted.usual_requests
+    assert judge_requests(counted) == "unchanged"
+
+
+def test_run_waits_for_the_push_with_its_hung_requests():
+    def hung(time):
+        return 3 * outage(time, start=1270)
+
+    counted, _ = follow([counter(pushed(steady, phase=9), OFTEN)], [counter(pushed(hung, phase=9), OFTEN)])
+    assert counted.errors == 60
+
+
+def test_targets_may_have_different_intervals():
+    counted, _ = follow([counter(steady, OFTEN), counter(steady, proxy="b")])
+    assert judge_requests(counted) == "unchanged"
+
+
+@pytest.mark.parametrize(("counted_by", "gap"), [("proxy", "missing scrape"), ("server", "")])
+def test_only_a_servers_counters_may_stop_with_their_pod(counted_by, gap):
+    evicted = counter(steady, range(0, 1210, 15), proxy="evicted")
+    counted, _ = follow([evicted, counter(steady, OFTEN)], subject=replace(API, counted_by=counted_by))
+    assert counted.gap == gap
+
+
+def test_new_counter_that_stands_still_may_await_its_next_push():
+    times = range(1200, 1800, 15)
+    errors = counter(pushed(lambda time: failing(time, 1270), phase=55), times)
+    counted, _ = follow([counter(pushed(steady, phase=55), times)], [errors])
+    assert judge_requests(counted) == "inconclusive"

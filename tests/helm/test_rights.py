@@ -27,6 +27,14 @@ def strikes(fault: str, **more: Any) -> dict[str, Any]:
 
 WATCH = {"after_rollout": "10m", "watch": [{"name": "shop", "steady_state": [{"http": "http://shop.example"}]}]}
 
+PROMETHEUS = {"prometheus": "http://prometheus:9090"}
+COUNTERS = {
+    "discovery": {},
+    "without routes": {"preset": "haproxy"},
+    "with routes": {"preset": ["haproxy", "envoy-gateway"]},
+    "own selectors": {"requests": 'all{rule=~"$route"}', "errors": 'bad{rule=~"$route"}', "counted_by": "proxy"},
+}
+
 CONFIGS: dict[str, dict[str, Any]] = {
     "no monkey": values(),
     "the default fault": values({"select": {"namespaces": ["sh*"]}}, namespaces=["shop", "till"]),
@@ -48,6 +56,10 @@ CONFIGS: dict[str, dict[str, Any]] = {
         immune={"after_rollout": "10m", "rollback": True},
     ),
     "rollbacks without monkeys": values(namespaces=["shop"], immune={**WATCH, "rollback": True}),
+    **{
+        f"counters: {name}": values(strikes("pod-evict"), namespaces=["shop"], counters=PROMETHEUS | keys)
+        for name, keys in COUNTERS.items()
+    },
     "policy reports": values({"use": "conformity"}, namespaces=["shop"], observe={"policy_reports": True}),
     "summaries": values(strikes("pod-evict"), namespaces=["shop"], observe={"summaries": True}),
     "summaries everywhere": values(strikes("pod-evict"), observe={"summaries": True}),

@@ -19,6 +19,8 @@ def run(history: History, retested: EarlierFailure | None) -> Trial:
     """Return the verdict. In the history, ``scrape_interval`` is the time between two pushes."""
     interval = (10, 15, 30)[history.seed // 3 % 3]
     history = draw_monitoring(replace(history, scrape_interval=MINUTE))
+    if history.disturbance == "young Service":  # as with scrapes, it is old enough to have a first sample
+        history = replace(history, disturbed_at=min(history.disturbed_at, -MINUTE - interval - 1))
     pushes = draw_scrapes(history)
     truth = replace(find_truth(history, pushes, interval + STORED_AFTER), has_gap=has_gap(history))
 

@@ -169,7 +169,7 @@ class RealWorkWatch(Struct):
     def find_outage(self, run: Run, fault: Fault) -> str:
         """Describe the outages that a fault's Services and their callers have now; empty if none could be read.
 
-        Prometheus is awaited for at most ``FIRST_READS``.
+        After the discovery of their sources, Prometheus is awaited for at most ``FIRST_READS``.
         """
         if not self.context.reads_counters(fault):
             return ""

@@ -60,7 +60,8 @@ def judge_requests(counted: UserRequests, allowance: float = 0.0) -> RequestJudg
     is_outage = counted.clumped_errors >= max(FEWEST_ERRORS, NEVER_USUAL * _rate(counted))
     is_unsettled = counted.outage in ("not seen to end", "continuing")
     # A proxy's restart can hide most of an outage's errors, so incomplete counts never show that it was brief enough.
-    is_permitted = counted.gap != "missing scrape" and is_covered(counted, allowance)
+    is_incomplete = counted.gap == "missing scrape" and not counted.can_only_fail
+    is_permitted = not is_incomplete and is_covered(counted, allowance)
     return "inconclusive" if is_unsettled or (is_outage and not is_permitted) else "lost requests"
 
 
