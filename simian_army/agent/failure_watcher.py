@@ -73,6 +73,7 @@ class FailureWatcher(Struct):
     _listed: float = -math.inf
     _predicted: tuple[object, float, Mapping[Key, RetestStatus]] = None, -math.inf, {}
     _deleted: DeletedWorkloads | None = None
+    _recording: threading.Lock = field(default_factory=threading.Lock)
     _lock: threading.RLock = field(default_factory=threading.RLock)
 
     def __post_init__(self) -> None:
@@ -91,7 +92,7 @@ class FailureWatcher(Struct):
 
         listed = self.context.clock.monotonic()
         objects = self._read_objects(failures.failed_runs())
-        with self._lock:
+        with self._recording:  # not ``_lock``, for which a scheduled run waits
             self._objects = objects
             self._listed = listed
             if not self.context.leads:

@@ -134,7 +134,7 @@ class RetestQueue(Struct):
         Only the first ``most`` requests are checked, and the others are ``QUEUED``.
         """
         for key in list(islice(self._ready, most, None)) if most else ():
-            self._drop(key, stage=RetestStage.QUEUED)
+            self._drop(key, stage=RetestStage.QUEUED, guard="")
         for key, request in list(self._ready.items()):
             if not self._plan(key):
                 continue
@@ -142,7 +142,7 @@ class RetestQueue(Struct):
             if self.context.is_dry_run(self.monkeys.by_name[name]):
                 self._drop(key, stage=RetestStage.DRY_RUN)
             elif name not in self.monkeys.after_rollouts:
-                self._update(key, stage=RetestStage.QUEUED)  # unless a run or a denial is found below
+                self._update(key, stage=RetestStage.QUEUED, guard="")  # unless a run or a denial is found below
             elif any(target.group == request.failure.workload for target in self._scheduled[name].find()):
                 self._drop(key, stage=RetestStage.AFTER_ROLLOUT)
             else:  # the rollout of a mere caller starts no run
@@ -257,13 +257,18 @@ class RetestQueue(Struct):
                 if not context.is_dry_run(retest):
                     self.statuses[key] = replace(self._ready.pop(key).status, monkey=usual.name, earliest=scheduled)
                 return retest
-            self._update(key, stage=RetestStage.DENIED, guard=denied[0].guard)
+            self._note_denial(key, min(denied, key=lambda each: each.final))
             self._denied_until[key] = max((each.fix and each.fix.until) or now for each in denied)
             if final := next((each for each in denied if each.final), None):  # it would deny the others too
                 for other in keys[position + 1 :]:
-                    self._update(other, stage=RetestStage.DENIED, guard=final.guard)
+                    self._note_denial(other, final)
                 break
         return usual
+
+    def _note_denial(self, key: Key, denied: Decision) -> None:
+        """Name a guard in a status. One that denies a whole run, such as a blackout, hides no earlier denial."""
+        if not (denied.final and self.statuses[key].stage is RetestStage.DENIED):
+            self._update(key, stage=RetestStage.DENIED, guard=denied.guard)
 
     def _find_denials(
         self, context: EngineContext, usual: ConfiguredMonkey, retest: ConfiguredMonkey, planned: PlannedRetest

@@ -99,7 +99,7 @@ def read_requests(
     unfinished.update(pending.run.id for pending in pending_approvals(ledger, now))
     blocked = {(block.run, block.target) for block in failures.blocks}
     all_attempts = _read_attempts(ledger, min(asked[in_run[-1].workload].seq for in_run in covered))
-    causes = _latest_causes(analyses)
+    causes = _latest_causes(analyses, failures)
 
     requests = list[RetestRequest]()
     for in_run in covered:
@@ -110,13 +110,12 @@ def read_requests(
         is_blocked = any((each.judged.run, each.judged.target) in blocked for each in in_run)
         if is_blocked and status.stage is RetestStage.SCHEDULED:
             status = replace(status, stage=RetestStage.WAITS_FOR_OTHERS)
-        latest_cause = max(causes.get((analysis.run, name), 0) for name in ("", failure.workload))
         request = RetestRequest(
             in_run,
             queued=(analysis, *attempts)[-1].seq,
             status=status,
             digest=AnalysisData.of(analysis).digest,
-            has_later_cause=latest_cause > analysis.seq,
+            has_later_cause=causes[failure.workload] > analysis.seq,
             tried=RunData.of(attempts[-1]).at if attempts else NO_RUN.at,
         )
         requests.append(request)
@@ -190,10 +189,16 @@ def _most_urgent(
     return min(statuses, key=lambda status: list(RetestStage).index(status.stage))
 
 
-def _latest_causes(analyses: Sequence[AuditEvent]) -> dict[tuple[str, str], int]:
-    """Return the row of the latest cause that a person recorded, by run and workload. A whole run's has no workload."""
-    recorded = ((event, AnalysisData.of(event)) for event in analyses)
-    return {(event.run, data.workload): event.seq for event, data in recorded if data.author != NO_AUTHOR}
+def _latest_causes(analyses: Sequence[AuditEvent], failures: OwnersFailures) -> dict[str, int]:
+    """Return the row of the latest cause that a person recorded for each workload, or for one of its failed runs."""
+    by_run = group_by(failures.still_open, lambda failure: failure.judged.run)
+    latest = dict[str, int]()
+    for event in analyses:
+        data = AnalysisData.of(event)
+        if data.author != NO_AUTHOR:
+            workloads = [data.workload] if data.workload else [each.workload for each in by_run.get(event.run, ())]
+            latest |= dict.fromkeys(workloads, event.seq)
+    return latest
 
 
 def _read_attempts(ledger: Ledger, after: int) -> Mapping[str, Sequence[AuditEvent]]:
@@ -228,14 +233,13 @@ def _read_status(
 
 
 def was_interrupted(ledger: Ledger, outcomes: Sequence[AuditEvent]) -> bool:
-    """Return True if a halt or our own restart made a run inconclusive. Such a retest does not use its request up.
+    """Return True if a halt or our own restart disturbed a run that did not fail. Such a retest uses no request up.
 
     Raises:
         LedgerError: the ledger cannot be read.
     """
     final = without_revised(outcomes)
-    kinds = set(map(outcome_kind, final))
-    if "failed" in kinds or "inconclusive" not in kinds:
+    if "failed" in map(outcome_kind, final):
         return False
     if any(OutcomeData.of(judged).was_interrupted for judged in final):
         return True

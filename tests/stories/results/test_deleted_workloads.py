@@ -9,6 +9,7 @@ from simian_army.embedded.kube.request import Request
 from simian_army.results.fleet.failure_updates import read_updates
 from simian_army.results.runs.failures import WRITTEN_OFF
 from tests.stories.failures import DELETE_WEB, simian
+from tests.stories.operators.fleet import as_operator, restrict
 from tests.stories.owners import Leader, leading
 from tests.stories.shop import Shop, skip_time, workload
 from tools.cluster.waiting import BUSY
@@ -65,6 +66,15 @@ def test_operator_cannot_write_off_an_existing_or_unreadable_workload(leader: Le
     with leader.shop.refusing("GET", "/deployments"):
         assert simian(leader.shop, "analyse", "failed", "--write-off", PREVIEW).returncode != 0
     assert leader.open_runs() == ["first", "failed"]
+
+
+def test_restricted_operator_can_write_off_only_a_deleted_workload(leader: Leader) -> None:
+    leader.record_failure("route", "web", route="GET /old")
+    restrict(leader.shop, DELETE_WEB)
+    delete(leader.shop)
+    assert as_operator(leader.shop, "ada", "analyse", "route", "--write-off", "GET /old").returncode != 0
+    assert as_operator(leader.shop, "ada", "analyse", "failed", "--write-off", PREVIEW).returncode == 0
+    assert leader.open_runs() == ["route"]
 
 
 def test_leader_writes_it_off_after_seven_days_even_across_a_restart(shop: Shop) -> None:

@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import shlex
 from collections.abc import Iterator
+from unittest.mock import patch
 
 import pytest
 
@@ -92,6 +93,18 @@ def test_values_of_one_run_are_recorded_together(leader: Leader) -> None:
     leader.agent.failures.run_once()
     assert leader.blocked() == {SEARCH}
     assert sorted(group for analysis in leader.analyses() for group in analysis.groups) == [CART, WEB]
+
+
+def test_failed_workloads_of_a_namespace_are_read_together(leader: Leader) -> None:
+    def count_requests() -> int:
+        server = leader.shop.server
+        with patch.object(server, "answer", wraps=server.answer) as answer:
+            leader.agent.failures.run_once()
+        return sum("/deployments" in call.args[0].path for call in answer.call_args_list)
+
+    leader.record_failure("failed")
+    leader.record_failure("shared", "checkout", callers=("cart", "search"))
+    assert count_requests() == 1
 
 
 def test_each_distinct_value_is_recorded_once(leader: Leader) -> None:

@@ -246,6 +246,14 @@ def test_retest_waits_for_the_cooldown_as_predicted(shop: Shop) -> None:
         assert leader.run_retests() == ["web-run"]
 
 
+@pytest.mark.slow
+def test_blackout_does_not_hide_the_denial_that_lasts(shop: Shop) -> None:
+    shop.configure(DELETE_WEB, safety="blackouts: [{daily: '13:00-11:00'}]")
+    with leading(shop) as leader, opted_out(shop, "web"):
+        request(leader)
+        assert leader.status().guard == "opt-in"
+
+
 def test_rare_schedule_still_gives_a_time(shop: Shop) -> None:
     month = (shop.clock.now().month + 5) % 12 + 1
     configure(shop, schedule=f"{{cron: '0 10 1 {month} *'}}")
@@ -432,6 +440,19 @@ def test_approved_retest_is_denied_if_another_rollout_has_begun(shop: Shop) -> N
         assert leader.injected(run) == []
         assert "awaits a retest" in str(events(leader.app, Phase.DENIED, run=run)[-1].data)
         assert leader.status().stage is RetestStage.WAITS_FOR_ROLLOUT
+
+
+@pytest.mark.slow
+def test_approved_retest_is_denied_if_its_request_was_removed(shop: Shop) -> None:
+    configure(shop, approval="{expires: 30m}")
+    with leading(shop) as leader:
+        request(leader)
+        run = leader.start_retest()
+        leader.annotate(None)
+        shop.annotate("Namespace", "shop", APPROVE, run)
+        leader.app.approval_watcher().run_once()
+        assert leader.injected(run) == []
+        assert leader.status().stage is RetestStage.WITHDRAWN
 
 
 @pytest.mark.slow
