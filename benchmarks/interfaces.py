@@ -80,7 +80,8 @@ DENIALS = "denials"
 FAILURES = "failures"
 FAILED_WORKLOADS = 200
 FAILED_NAMESPACES = 10
-IDLE_MINUTES = 2
+IDLE_MINUTES = 5
+"""Long enough to include the summaries' periodic search and prediction."""
 MEGABYTES_READ = {f"why {TARGET}": 2.9, f"conform {TARGET}": 0.5, WAS_IT_US: 2.9}
 """The targets for the questions about one workload, in the large fleet: a tenth of reading the whole cluster."""
 
