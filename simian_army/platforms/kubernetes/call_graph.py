@@ -107,8 +107,8 @@ class CallGraph(Struct):
 
         called = list[ServiceName]()
         for service in sorted(candidates):
-            calls = [evidence for caller, evidence in self._calls_to([service]) if caller == group]
-            if any(on_any_evidence or evidence.is_strong for evidence in calls):
+            own_calls = [evidence for caller, evidence in self._calls_to([service]) if caller == group]
+            if any(on_any_evidence or evidence.is_strong for evidence in own_calls):
                 called.append(service)
         return called
 

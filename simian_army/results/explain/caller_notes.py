@@ -2,13 +2,17 @@
 
 from __future__ import annotations
 
-from collections.abc import Iterable, Iterator, Mapping
+from collections.abc import Container, Iterable, Iterator, Mapping
 
 from simian_army.core.events.payloads.faults import EndData
+from simian_army.core.evidence.fault_evidence import FaultEvidence
 from simian_army.core.model.proxy_faults import PROXY_POD_FAULTS, CallerExposure, Errors
 from simian_army.core.model.reasons import Code
+from simian_army.results.base.phrases import name_list
 from simian_army.results.base.run_record import HARM, FaultRecord, RunRecord
+from simian_army.results.verdict.known_use import has_known_callers
 from simian_army.results.verdict.real_work import measured_workloads
+from simian_army.results.verdict.routes import caller_routes
 
 _HOW_TO_MEASURE = "To measure callers, use a monkey with `callers: true`."
 
@@ -41,6 +45,17 @@ def traffic_caveats(injected: Iterable[FaultRecord]) -> Iterator[str]:
 def caller_notes(run: RunRecord) -> list[str]:
     """Return sentences about the callers, if the run slowed down a Service or measured a caller."""
     return [*(_exposure_notes(run) or _measurement_notes(run)), *_restart_notes(run)]
+
+
+def connection_notes(evidence: FaultEvidence, failed: Container[str]) -> list[str]:
+    """Explain why workloads ``failed`` on bare connections, although their callers' routes held."""
+    routes = caller_routes(evidence)
+    refusing = [probe.workload for probe in evidence.probes if probe.only_connects and probe.state == "broken"]
+    unproven = [name for name in refusing if name in failed and not has_known_callers(evidence, name)]
+    if not (routes and unproven) or any(route.state != "held" for route in routes):
+        return []
+    remedy = "A route outranks failed connections once a latency fault has disturbed it, or a journey lists the target."
+    return [f"The callers' routes held, but they may not use {name_list(unproven)}. {remedy}"]
 
 
 def _exposure_notes(run: RunRecord) -> list[str]:

@@ -35,6 +35,7 @@ from simian_army.results.base.phrases import LOSSES, FaultWords, duration_text, 
 from simian_army.results.base.result import sentence, worst_qualifier
 from simian_army.results.base.run_record import ROLLOUT
 from simian_army.results.explain.call_chains import chain_notes, routes_for_owner
+from simian_army.results.explain.caller_notes import connection_notes
 from simian_army.results.explain.cause_advice import advice_for, advice_for_user_errors, to_end_outage
 from simian_army.results.explain.causes import restarted_callers
 from simian_army.results.explain.cloud_causes import cloud_notes, to_declare_callers
@@ -185,6 +186,7 @@ class _Outcome(Value):
         explanation = self._with_continuing_outage(self._explain(kind), kind)
         notes = [*explanation.notes, *retest_notes(self.results, with_reasons=self.owned is None)]
         notes += chain_notes(self.evidence, None if self.owned is None else self.results)
+        notes += connection_notes(self.evidence, self._with("failed"))
         notes += annotation_notes(self._visible_evidence)
         events = self.data.pods.events if self.data.pods else ()
         notes += excuse_notes([event for event in events if self.owned is None or event.group in self.results])

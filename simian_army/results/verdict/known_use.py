@@ -1,4 +1,4 @@
-"""Decide which measurements are known to use a workload. A pass is no wider than those.
+"""Decide which measurements are known to use a workload. A pass claims only what they show.
 
 A caller's route may never reach the fault's target: a shop's home page works without its checkout. It is known to use
 the target only if a fault on that target disturbed it, or if the configuration says so.

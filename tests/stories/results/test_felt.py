@@ -390,11 +390,23 @@ def test_retest_of_an_earlier_release_needs_as_many_pods(shop, pods, state, fail
         assert (retest_states(verdict), len(open_failures(app))) == ([state], failures)
 
 
+def record_use(app, route, used):
+    """Record an earlier fault that disturbed a route."""
+    outcome = OutcomeData(outcome="clean", route_uses={route: [used]})
+    app.context.ledger.append(
+        app.context.event_factory.create(Phase.JUDGED, Run("earlier", "", NOON, ""), payload=outcome)
+    )
+
+
 @slow
-def test_refused_connections_to_the_primary_do_not_fail_a_sound_caller(shop):
+@pytest.mark.parametrize(
+    ("used", "label", "state"), [(DB, "passed", "held"), ("shop/Deployment/web", "failed", "broken")]
+)
+def test_refused_connections_to_the_primary_yield_to_a_route_that_uses_it(shop, used, label, state):
     configure(shop, "pod-evict", "db-0", traffic="true", callers="true")
     shop.label("Pod", "db-0", "role", "primary")
     with shop.app() as app:
+        record_use(app, f"caller {API} /work", used)
         with socket.create_server(("127.0.0.1", 0)) as primary:
             spec = {
                 "selector": {"role": "primary"},
@@ -403,9 +415,10 @@ def test_refused_connections_to_the_primary_do_not_fail_a_sound_caller(shop):
             }
             shop.create(shop_object("Service", "primary", spec=spec))
             run = inject(app)
-        assert verdict_of(app, run).label == "passed"
+        verdict = verdict_of(app, run)
         steady_state = read_record(events(app, run=run)).steady_state
-    assert steady_state.result == "held"
+    assert (verdict.label, steady_state.result) == (label, state)
+    assert ("may not use shop/db" in verdict.reason) is (label == "failed")
     assert [probe.probe for probe in steady_state.probes if probe.result == "broken"] == ["Service shop/primary"]
 
 
