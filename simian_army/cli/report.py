@@ -15,7 +15,6 @@ from simian_army.app.coverage import read_coverage
 from simian_army.app.fleet import build_fleet
 from simian_army.app.journey_tables import read_journey_tables
 from simian_army.app.limits import read_pauses
-from simian_army.core.events.event import Phase
 from simian_army.core.util.errors import SimianError, UsageError
 from simian_army.core.util.printed_commands import as_called, simian
 from simian_army.core.util.values import replace
@@ -24,7 +23,6 @@ from simian_army.features.resilience.report.formats import write
 from simian_army.report.formats import Format, format_of
 from simian_army.report.model import PeriodReport, Report
 from simian_army.report.periods import read_period, with_pauses, without_coverage
-from simian_army.results.runs.failures import failures_in, read_analyses
 from simian_army.terminal import output
 from simian_army.terminal.options import DEFAULT_CONFIG, ConfigFile, moment_of
 from simian_army.terminal.personal import KubeContext, config_paths
@@ -68,12 +66,11 @@ def report(
     with open_context(read_config_for_reading(config)) as opened, output.working("reading the ledger ..."):
         context = with_health_check(opened)
         found = with_pauses(_read_period(context, since), read_pauses(context)) if since else _read_run(context, run)
-        outcomes = context.ledger.read_runs([run], Phase.JUDGED) if run else ()
-        failures = list(failures_in(outcomes, read_analyses(context.ledger)).values())
+
     if file:
         output.save(file, write(found, form or format_of(file)))
     elif form is None and output.is_terminal() and isinstance(found, Report) and _has_faults(found):
-        print_report(found, failures)
+        print_report(found)
     elif form is None and output.is_terminal() and isinstance(found, PeriodReport):
         print_period(found)
     elif form in (None, Format.MARKDOWN):

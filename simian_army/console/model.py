@@ -22,6 +22,7 @@ from simian_army.core.util.values import Value, replace
 from simian_army.report.model import STATUS_OF_KIND, Status
 from simian_army.results.base.explanation import Explanation
 from simian_army.results.base.result import Result
+from simian_army.results.base.workload_rows import WorkloadRow
 from simian_army.results.runs.view_reader import RunViews
 
 MAY_NOT_START = (
@@ -160,6 +161,7 @@ class Answer(Value):
     lines: Sequence[str] = ()
     explanation: Explanation | None = None
     confirmation: Confirmation | None = None
+    table: Sequence[WorkloadRow] = ()
 
     @classmethod
     def already_done(cls, text: str, lines: Sequence[str] = ()) -> Answer:
@@ -170,7 +172,8 @@ class Answer(Value):
     def of(cls, result: Result, lines: Sequence[str] = ()) -> Answer:
         """Return a result's label and explanation."""
         explanation = result.explanation
-        return cls(result.label.capitalize(), explanation.headline, STATUS_OF_KIND[result.tone], lines, explanation)
+        status = STATUS_OF_KIND[result.tone]
+        return cls(result.label.capitalize(), explanation.headline, status, lines, explanation, table=result.table)
 
 
 class Action(Value):

@@ -46,9 +46,9 @@ class CheckedLedger(SqlLedger):
         return events if phase or after else [*events, *self._ends_of([run])]
 
     def read_runs(self, runs: Collection[str], phase: str = "") -> Sequence[AuditEvent]:
-        """Return the events of these runs. Only whole runs include their unsaved ends."""
-        events = super().read_runs(runs, phase)
-        return events if phase else [*events, *self._ends_of(runs)]
+        """Return the events of these runs, including their unsaved ends."""
+        ends = [end for end in self._ends_of(runs) if phase in ("", end.phase)]
+        return [*super().read_runs(runs, phase), *ends]
 
     def _ends_of(self, runs: Collection[str]) -> list[AuditEvent]:
         ends = [end for end in self.unsaved_ends if end.run in runs]

@@ -32,8 +32,9 @@ def format_of(file: Path) -> Format:
 def render(report: Report | PeriodReport, form: Format) -> str:
     """Return the report in this format. The results of resilience tests are left out."""
     if form is Format.JSON:
-        content = msgspec.structs.asdict(report)
-        content.pop("resilience", None)  # its layout is internal; `simian test --json` has the same results
+        content = _without(report, "resilience")  # its layout is internal; `simian test --json` has the same results
+        if isinstance(report, Report):  # each run's verdict has its table
+            content["runs"] = [_without(run, "table") for run in report.runs]
         if isinstance(report, PeriodReport) and report.coverage:
             content["coverage"] = report.coverage.as_json()
         content["journeys"] = [table.as_json() for table in report.journeys]
@@ -42,6 +43,10 @@ def render(report: Report | PeriodReport, form: Format) -> str:
     module = _writer(form)
     text: str = module.write_period(report) if isinstance(report, PeriodReport) else module.write_report(report)
     return text
+
+
+def _without(value: msgspec.Struct, *names: str) -> dict[str, object]:
+    return {name: each for name, each in msgspec.structs.asdict(value).items() if name not in names}
 
 
 def _writer(form: Format) -> ModuleType:

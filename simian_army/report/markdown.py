@@ -49,8 +49,9 @@ from simian_army.report.words import (
     time_line,
     unsaid_denials,
 )
-from simian_army.results.base.explanation import Advice
+from simian_army.results.base.explanation import Advice, Explanation
 from simian_army.results.base.measurements import STAGES, Measurement, Sample, values_in
+from simian_army.results.base.workload_rows import WorkloadRow, above_table
 from simian_army.results.fleet.coverage import Coverage
 from simian_army.results.fleet.journey_table import JourneyTable
 
@@ -77,12 +78,14 @@ MEDIANS = (
 
 def write_report(report: Report) -> str:
     """Render the report for a run or a game day as Markdown."""
+    steps = above_table(report.explanation, report.table).next
     return join(
         [
             f"# {text(report.title)}",
             *_explanation(report),
-            "**What to do next**" if report.explanation.next else "",
-            advice_list(report.explanation.next),
+            "**What to do next**" if steps else "",
+            advice_list(steps),
+            *_workloads(report.table),
             *(_findings(report.runs[0].problems) if len(report.runs) == 1 else ()),
             *_journeys(report.journeys),
             "## Details",
@@ -262,6 +265,7 @@ def _run(run: Section, *, is_only: bool) -> Iterator[str]:
     if not is_only:
         yield f"## {text(run.name)}"
         yield from _explanation(run)
+        yield from _workloads(run.table)
         yield bullets(f"planned: {text(run.planned)}" if run.planned else "", *map(_message, run.explanation.details))
         yield from _findings(run.problems)
     if run.faults:
@@ -306,7 +310,28 @@ def _run(run: Section, *, is_only: bool) -> Iterator[str]:
 
 def _explanation(part: Report | Section) -> Iterator[str]:
     yield f"**{part.label.capitalize()}.** {_message(part.explanation.headline)}"
-    yield bullets(*(f"**{name.capitalize()}:** {_message(value)}" for name, value in part.explanation.rows()))
+    yield _facts(part.explanation)
+
+
+def _facts(explanation: Explanation) -> str:
+    return bullets(*(f"**{name.capitalize()}:** {_message(value)}" for name, value in explanation.rows()))
+
+
+def _workloads(rows: Sequence[WorkloadRow]) -> Iterator[str]:
+    """Yield a run's table of workloads, and the explanation of each one that needs attention."""
+    if rows:
+        heads = ("workload", "result", "cause", f"injected ({zone_name()})", "result at", "recovery")
+        yield table(heads, map(_workload_cells, rows))
+    for row in rows:
+        if row.needs_attention:
+            yield f"### {text(row.name)}"
+            yield _message(row.explanation.headline)
+            yield _facts(row.explanation)
+            yield advice_list(row.explanation.next)
+
+
+def _workload_cells(row: WorkloadRow) -> tuple[str, ...]:
+    return row.name, row.shown_label, row.cause or "-", _time(row.injected), _time(row.judged), row.recovery or "-"
 
 
 def _findings(problems: Sequence[TargetProblems]) -> Iterator[str]:

@@ -23,6 +23,7 @@ from simian_army.results.base.explanation import Advice, Explanation
 from simian_army.results.base.measurements import Measurement, SteadyStateResult
 from simian_army.results.base.result import Result, ResultKind
 from simian_army.results.base.sent_requests import RequestTotals
+from simian_army.results.base.workload_rows import WorkloadRow
 from simian_army.results.fleet.coverage import Coverage
 from simian_army.results.fleet.journey_table import JourneyTable
 from simian_army.results.runs.view import RunStage
@@ -100,7 +101,7 @@ class InjectedFault(Value):
     - ``seconds``: how long the fault was active before its revert began.
     - ``steps``: what the platform, such as AWS FIS, did during the fault, and when. ``ran_its_course``: true if the
       platform ran the fault to completion.
-    - ``pods``: the pod events during the fault.
+    - ``pods``: the pod events during the fault. ``workload``: the target's workload, if it has one.
     - ``has_restarts``: true if callers were restarted before and after a delay. ``delayed`` and ``restored`` are when
       the delay began and ended, if that was not at the fault's injection and end.
     """
@@ -126,6 +127,7 @@ class InjectedFault(Value):
     has_restarts: bool = False
     delayed: datetime | None = None
     restored: datetime | None = None
+    workload: str = ""
 
     @property
     def is_held(self) -> bool:
@@ -220,6 +222,7 @@ class Section(Value):
     - ``rollout``: the workload that was rolled out, if the run monitored a rollout instead of injecting a fault.
     - ``problems``: the findings of a read-only monkey, such as conformity.
     - ``verdict``: the result as it appears in ``--json`` output. Pages show its ``label`` and ``explanation``.
+    - ``table``: see ``Result``.
     - ``stage`` and the fields after it: see ``RunView``. A step that has not started has no stage.
     """
 
@@ -249,6 +252,7 @@ class Section(Value):
     halted_by: str = ""
     analysed_by: tuple[str, ...] = ()
     closed_by: tuple[str, ...] = ()
+    table: tuple[WorkloadRow, ...] = ()
 
     @property
     def is_whole_day(self) -> bool:
@@ -326,6 +330,11 @@ class Report(Value):
     explanation: Explanation = Explanation("")
     stage: RunStage = RunStage.FINISHED
     journeys: Sequence[JourneyTable] = ()
+
+    @property
+    def table(self) -> tuple[WorkloadRow, ...]:
+        """The rows of a run that reached several workloads. A game day has them in its steps."""
+        return self.runs[0].table if len(self.runs) == 1 else ()
 
     @property
     def advice(self) -> tuple[Advice, ...]:

@@ -150,6 +150,7 @@ def read_section(view: RunView, measured: Sequence[AuditEvent] = ()) -> Section:
         halted_by=view.halted_by,
         analysed_by=tuple(view.analysed_by),
         closed_by=tuple(view.closed_by),
+        table=shown.table,
     )
 
 
@@ -238,6 +239,9 @@ def _title(run: Section) -> str:
     """Return the report's title, such as ``FAULT on TARGET``, or ``Rollout of WORKLOAD`` if a rollout was monitored."""
     if run.rollout:
         return f"Rollout of {run.rollout}"
+    if run.table and len(run.faults) > 1:
+        kinds = " and ".join(dict.fromkeys(fault.kind for fault in run.faults))
+        return f"{kinds} on {counted(len(run.table), 'workload')}"
     names = dict.fromkeys(f"{fault.kind} on {fault.target}" for fault in run.faults)
     return join_first(list(names), 2) or f"Run of {monkey_text(run.name)}"
 
@@ -304,6 +308,7 @@ def _faults(record: RunRecord) -> Iterator[InjectedFault]:
             pods=report.events if (report := fault.judgement.pods) else (),
             was_late=bool(fault.judgement.unrecovered) or fault.judgement.coded_detail.code is Code.NOT_RECOVERED,
             has_restarts=fault.has_restarts,
+            workload=fault.group,
             delayed=fault.delayed,
             restored=fault.restored.at if fault.restored else None,
         )

@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from collections.abc import Mapping
+from collections.abc import Mapping, Sequence
 from datetime import timedelta
 from typing import Any
 
@@ -15,9 +15,11 @@ from simian_army.results.base.explanation import Explanation
 from simian_army.results.base.measurements import STAGES, measurements_in, to_data, values_in
 from simian_army.results.base.result import STUCK, Result, ResultKind, sentence
 from simian_army.results.base.run_record import ROLLOUT, RunRecord
+from simian_army.results.base.workload_rows import WorkloadRow, above_table
 from simian_army.results.runs.view import RunStage, RunView
 from simian_army.results.runs.view_reader import RunViews
 from simian_army.terminal.output import command, say, table
+from simian_army.terminal.workload_table import print_table
 
 COLORS: Mapping[ResultKind, str] = {"failed": "red", "inconclusive": "yellow", "not tested": "cyan", "passed": "green"}
 
@@ -30,7 +32,19 @@ def print_result(result: Result, before: str = "", *, verbose: bool = False) -> 
     word, bracket, qualifier = result.label.partition("(")
     headline = f"{before}{word.upper()}{bracket}{qualifier}  {result.explanation.headline}"
     say(headline, COLORS[result.tone], hang=LABEL_WIDTH)
-    print_explanation(result.explanation, verbose=verbose)
+    print_body(result.explanation, result.table, verbose=verbose)
+
+
+def print_body(explanation: Explanation, table: Sequence[WorkloadRow], *, verbose: bool) -> None:
+    """Print everything below a result's headline. With ``verbose``, the rows that need attention are explained."""
+    print_table(table, lists_all=verbose)
+    explained = [row for row in table if verbose and row.needs_attention and not row.is_stuck]
+    for row in explained:
+        say(f"\n{row.explanation.headline}", "bold")
+        print_explanation(row.explanation, verbose=True)
+    if explained:
+        say("")
+    print_explanation(above_table(explanation, explained), verbose=verbose)
 
 
 def print_explanation(explanation: Explanation, indent: int = 0, *, verbose: bool = False) -> None:

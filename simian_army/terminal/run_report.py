@@ -9,27 +9,22 @@ from simian_army.report import coverage as coverage_text
 from simian_army.report import journey_table, words
 from simian_army.report.model import Cause, PeriodReport, Report, Section
 from simian_army.results.base.explanation import Explanation
-from simian_army.results.runs.failures import WorkloadFailure
 from simian_army.terminal import output
 from simian_army.terminal.journey_table import print_journey_table
-from simian_army.terminal.result import LABEL_WIDTH, print_explanation
+from simian_army.terminal.result import LABEL_WIDTH, print_body, print_explanation
 
 MAX_FAILURES = 5
 MAX_STEPS = 2
 """With these limits, and ``output.MAX_ROWS`` owners, a period's report fits on one screen."""
 
 
-def print_report(report: Report, failures: Sequence[WorkloadFailure]) -> None:
-    """Print the result and the timeline. If the run has several ``failures``, each gets its own explanation."""
-    if len(failures) > 1:
-        for failure in failures:
-            _print_result("failed", failure.explanation)
-    else:
-        _print_result(report.label, report.explanation)
+def print_report(report: Report) -> None:
+    """Print the result and the timeline. If the run reached several workloads, each failure is explained."""
+    _print_result(report)
     for run in report.runs:
         if len(report.runs) > 1:
             output.say(run.name, "bold")
-            _print_result(run.label, run.explanation)
+            _print_result(run)
         _print_tables(run)
     for table in report.journeys:
         print_journey_table(table)
@@ -65,10 +60,10 @@ def _print_first(heads: Sequence[str], rows: Sequence[Sequence[str]], most: int)
         output.say(f"... and {len(rows) - most} more" if len(rows) > most else "")
 
 
-def _print_result(label: str, explanation: Explanation) -> None:
-    word, bracket, qualifier = label.partition("(")
-    output.say(f"{word.upper()}{bracket}{qualifier}  {explanation.headline}", "bold", hang=LABEL_WIDTH)
-    print_explanation(explanation, verbose=True)
+def _print_result(part: Report | Section) -> None:
+    word, bracket, qualifier = part.label.partition("(")
+    output.say(f"{word.upper()}{bracket}{qualifier}  {part.explanation.headline}", "bold", hang=LABEL_WIDTH)
+    print_body(part.explanation, part.table, verbose=True)
     output.say("")
 
 

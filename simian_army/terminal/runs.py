@@ -3,7 +3,6 @@
 from __future__ import annotations
 
 from collections.abc import Iterable, Sequence
-from textwrap import shorten
 from typing import TYPE_CHECKING, NamedTuple
 
 from simian_army.core.events.event import AuditEvent, Phase
@@ -16,14 +15,11 @@ from simian_army.core.util.grouping import group_by
 from simian_army.core.util.printed_commands import simian
 from simian_army.core.util.text import counted, span, tally
 from simian_army.core.util.values import replace
-from simian_army.results.base.explanation import Advice, Explanation
+from simian_army.results.base.explanation import Advice
 from simian_army.results.base.phrases import name_list, short_names
 from simian_army.results.base.result import REPORTED, STUCK, Result
 from simian_army.results.explain.denials import denied_counts, ineligible_counts, refusals
-from simian_army.results.runs.failures import WorkloadFailure, failures_in
-from simian_army.results.runs.run_results import count_results
 from simian_army.results.runs.view import RunView
-from simian_army.terminal import output
 from simian_army.terminal.events import (
     WORD_WIDTH,
     WOULD_BE,
@@ -37,7 +33,7 @@ from simian_army.terminal.events import (
     print_warnings,
 )
 from simian_army.terminal.output import MAX_ROWS, remedy, say
-from simian_army.terminal.result import COLORS, print_explanation, print_result
+from simian_army.terminal.result import print_explanation, print_result
 
 if TYPE_CHECKING:
     from simian_army.core.fault_options import FaultKinds
@@ -125,12 +121,11 @@ def print_summary(summary: SummaryData, run: str, *, verbose: bool) -> None:
 
 def print_outcome(view: RunView, shown: Result, *, verbose: bool) -> None:
     """Print a run's result. Several failures get one row each, and conformity findings one row per rule."""
-    outcomes = [event for event in view.events if event.phase is Phase.JUDGED]
-    failures = list(failures_in(outcomes).values())
+    failed = [row for row in shown.table if row.kind == "failed"]
     if shown.state == REPORTED:
         _print_findings(view, shown, verbose=verbose)
-    elif len(failures) > 1 and shown.kind == "failed" and shown.state != STUCK:
-        _print_failures(view, shown, failures, verbose=verbose)
+    elif len(failed) > 1 and shown.state != STUCK and not verbose:
+        _print_failures(view, shown)
     else:
         print_result(shown, verbose=verbose)
 
@@ -185,41 +180,13 @@ def _print_findings(view: RunView, shown: Result, *, verbose: bool) -> None:
     print_result(shown, verbose=verbose)
 
 
-def _print_failures(view: RunView, shown: Result, failures: Sequence[WorkloadFailure], *, verbose: bool) -> None:
-    others = {name: workload.result for name, workload in shown.workloads if workload.result != "failed"}
-    rest = f"; {tally(others.values())}" if others else ""
-    say(f"FAILED  {len(failures)} workloads failed{rest}.", COLORS["failed"])
-    if verbose:
-        for failure in failures:
-            say(f"\n{failure.explanation.headline}", "bold")
-            print_explanation(failure.explanation, verbose=True)
-        say("")
-    elif len(failures) > MAX_ROWS:
-        causes = tally(f"x {failure.cause or 'unknown'}" for failure in failures)
-        outages = name_list(filter(None, (name for event in view.events for name in continuing_outages(event))))
-        print_explanation(Explanation("", f"{causes}.").with_notes(outages and f"The outage continues in {outages}."))
-    else:
-        _print_failure_table(failures)
-
-    results = filter(None, (fault.result for fault in view.faults))
-    repeated = {result.explanation.headline for result in results if result.kind == "failed"}
-    repeated.add(count_results(view.record))
-    notes = tuple(note for note in shown.explanation.notes if note not in repeated)
+def _print_failures(view: RunView, shown: Result) -> None:
+    """Print several failures with one next step, because each has a fix and commands of its own."""
+    outcomes = (event for event in view.events if event.phase is Phase.JUDGED)
+    outages = name_list(filter(None, (name for event in outcomes for name in continuing_outages(event))))
     details = simian("report {}", view.record.run)
     step = Advice("They get no more faults until you record each cause. For the fixes and the commands, run", details)
-    print_explanation(replace(shown.explanation, cause="", notes=notes, next=(step,)), verbose=verbose)
-
-
-def _print_failure_table(failures: Sequence[WorkloadFailure]) -> None:
-    """Print one line per failure: what happened if the cause is known, and otherwise what was observed."""
-    heads = ("WORKLOAD", "CAUSE", "OBSERVED")
-    rows = [(failure.target or failure.name, failure.cause or "unknown") for failure in failures]
-    used = sum(max(map(len, column)) + len(output.GAP) for column in zip(heads[:2], *rows, strict=True))
-    room = max(output.width() - used, output.NARROW)
-    texts = (shorten(_observed(failure), room, placeholder=" …", break_on_hyphens=False) for failure in failures)
-    output.table(heads, ((*row, text) for row, text in zip(rows, texts, strict=True)))
-
-
-def _observed(failure: WorkloadFailure) -> str:
-    explanation = failure.explanation
-    return dict(explanation.rows()).get("observed") or explanation.headline.removeprefix(f"{failure.name} ")
+    cause = shown.explanation.cause if len(shown.table) > MAX_ROWS else ""
+    explanation = replace(shown.explanation, cause=cause, next=(step,))
+    explanation = explanation.with_notes(outages and f"The outage continues in {outages}.")
+    print_result(replace(shown, explanation=explanation))

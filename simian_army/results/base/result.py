@@ -13,6 +13,7 @@ from simian_army.core.model.proxy_faults import CallerExposure
 from simian_army.core.util.values import Value, replace
 from simian_army.results.base.advice import to_finish_revert
 from simian_army.results.base.explanation import Explanation
+from simian_army.results.base.workload_rows import WorkloadRow
 
 EXIT_CODES: Mapping[ResultKind, int] = {"failed": 1, "inconclusive": 4, "not tested": 3, "passed": 0}
 """The exit code for each result, worst first. A dry run exits with 0, and so does a fault that tested nothing."""
@@ -60,6 +61,7 @@ class Result(Value):
     - ``callers``: whether each caller and HTTP probe was exposed to a latency fault.
     - ``qualifier``: what a pass leaves unproven, such as ``unmeasured``. ``workloads``: each workload's own result.
     - ``stage``: set only while a run has no result, which it then replaces in the label. See ``RunView.shown``.
+    - ``table``: a row for each workload, if the run reached several with more than one fault or failure.
     """
 
     kind: ResultKind
@@ -72,6 +74,7 @@ class Result(Value):
     qualifier: str = ""
     workloads: tuple[tuple[str, WorkloadResult], ...] = ()
     stage: str = ""
+    table: tuple[WorkloadRow, ...] = ()
 
     def __str__(self) -> str:
         return str(self.explanation)
@@ -135,6 +138,8 @@ class Result(Value):
             verdict["qualifier"] = self.qualifier
         if self.workloads:
             verdict["workloads"] = [_workload_json(name, workload) for name, workload in self.workloads]
+        if self.table:
+            verdict["rows"] = [row.as_json() for row in self.table]
         return verdict | later | pods | missing | callers | {"explanation": self.explanation.as_json()}
 
 

@@ -6,7 +6,6 @@ from collections.abc import Callable, Iterator, Mapping, Sequence
 from datetime import timedelta
 
 from simian_army.core.events.event import Phase
-from simian_army.core.events.payloads.faults import EndData
 from simian_army.core.events.severity import INCONCLUSIVE, WITHOUT_EFFECT, is_bad_outcome
 from simian_army.core.model.reasons import Code
 from simian_army.core.model.resilience.model import ResilienceReport
@@ -19,6 +18,7 @@ from simian_army.results.base.explanation import Explanation
 from simian_army.results.base.phrases import FaultWords, short_names
 from simian_army.results.base.result import STUCK, Result, ResultKind, as_untested, result, sentence
 from simian_army.results.base.run_record import HARM, UNDONE, FaultRecord, detail_of
+from simian_army.results.explain.later_events import describe_late_end, without_repairs
 from simian_army.results.explain.outcome_explanations import doubt_headline, explain_outcome, stuck_headline
 from simian_army.results.explain.outcomes import outcome_kind
 from simian_army.results.resilience.result import report_result
@@ -36,7 +36,10 @@ def fault_result(fault: FaultRecord) -> Result:
     stored = outcome_kind(fault.judged) if fault.judged and fault.judgement.results else None
     problems = ((kind, problem) for kind, find in _PROBLEMS if stored in (None, kind) for problem in find(fault))
     kind, (state, reason) = next(problems, (stored or "passed", (_STATES[stored or "passed"], "")))
-    found = result(kind, _explain(fault, kind, state, reason), state).with_later(*_later(fault))
+    found = result(kind, _explain(fault, kind, state, reason), state)
+    if fault.later and (note := describe_late_end(fault.later, fault.group)):
+        found = replace(found, explanation=without_repairs(found.explanation, fault.judgement, fault.later))
+        found = found.with_later(note)
     if kind != "passed":
         return found
     outcome = fault.judgement
@@ -146,24 +149,3 @@ _PROBLEMS: Sequence[tuple[ResultKind, Callable[[FaultRecord], Problems]]] = (
 )
 
 _STATES: Mapping[ResultKind, str] = {"failed": "bad", "inconclusive": "inconclusive", "passed": ""}
-
-
-def _later(fault: FaultRecord) -> list[str]:
-    """Describe what happened to a fault after its result was decided: a late revert, a late recovery or a force-close.
-
-    Return a list with one sentence, or an empty list if none of these happened.
-    """
-    event = fault.later
-    if event is None:
-        return []
-    at = f"at {format_time(event.at, TimeForm.SECOND)}"
-    if (data := EndData.of(event)).is_forced:
-        return [f"{fault.name} was force-closed {at} by {data.author}: {data.reason}."]
-    if event.phase is Phase.REVERTED:
-        return [f"{fault.name} was reverted {at}."]
-    if event.phase is not Phase.CLOSED:
-        return []
-    name = short_names(fault.group or fault.name)
-    if data.inconclusive:
-        return [f"The wait for {name} ended {at}, but {data.inconclusive}."]
-    return [f"{name} {'was healthy when checked' if data.is_unwatched else 'recovered'} {at}."]

@@ -13,6 +13,7 @@ from simian_army.core.events.analyses import WORKLOAD_ANALYSED, is_analysed
 from simian_army.core.events.attempts import Attempt
 from simian_army.core.events.backends import Ledger
 from simian_army.core.events.event import AuditEvent, Phase
+from simian_army.core.events.payloads.faults import EndData
 from simian_army.core.events.payloads.findings import WriteOffData
 from simian_army.core.events.payloads.game_days import DayStartData
 from simian_army.core.events.payloads.results import AnalysisData, OutcomeData, SteadyStateData
@@ -37,6 +38,7 @@ from simian_army.results.base.explanation import Advice, Explanation
 from simian_army.results.base.measurements import conclusion_of
 from simian_army.results.base.phrases import short_names, workload_names
 from simian_army.results.base.result import sentence
+from simian_army.results.explain.later_events import END_PHASES, describe_late_end, without_repairs
 from simian_army.results.explain.outcome_explanations import explain_block, explain_for_owner, explain_outcome
 from simian_army.results.explain.outcomes import fault_id, outcome_kind, workload_results
 from simian_army.results.verdict.real_work import counter_name, failing_services, stalled_workers
@@ -93,7 +95,7 @@ class WorkloadFailure(Value):
     @property
     def progress(self) -> Explanation:
         """The explanation, with the analyses so far and the steps that are still to be done."""
-        notes = (sentence(f"analysed by {each.author}: {each.detail}") for each in self.analyses if each.detail)
+        notes = map(describe_analysis, self.analyses)
         steps = self.explanation.next
         if self.is_open and self.analyse_command:
             steps = (*steps, Advice("Once the cause is fixed, retest the workload", self.retest_command))
@@ -216,7 +218,7 @@ def read_failures(ledger: SqlLedger, now: datetime, cluster: str, *, embedded: b
     still_open = {(failure.judged.run, failure.workload) for failure in log}
     waiting = {(block.run, workload) for block in blocks for workload in block.to_analyse}
     listed = still_open | waiting
-    failures = failures_in(ledger.read_runs({run for run, _ in listed}, Phase.JUDGED), analyses)
+    failures = read_failures_in(ledger, {run for run, _ in listed}, analyses)
     found = {key: replace(failure, is_open=key in still_open) for key, failure in failures.items() if key in listed}
     for block in blocks:
         if (block.run, block.to_analyse[0]) not in found:
@@ -235,16 +237,34 @@ def read_open_failures(ledger: SqlLedger, cluster: str, *, embedded: bool) -> li
     return list(FailureLog.of(ledger, local))
 
 
-def failures_in(
-    outcomes: Iterable[AuditEvent], analyses: Sequence[AuditEvent] = ()
+def read_failures_in(
+    ledger: SqlLedger, runs: Collection[str], analyses: Sequence[AuditEvent]
 ) -> dict[tuple[str, str], WorkloadFailure]:
-    """Return the failures in all outcomes of some runs, by run and workload. ``is_open`` is not set."""
+    """Return ``failures_in`` for these runs, with the faults' late reverts and recoveries.
+
+    Raises:
+        LedgerError: the ledger cannot be read.
+    """
+    ends = [end for phase in END_PHASES for end in ledger.read_runs(runs, phase)]
+    return failures_in(ledger.read_runs(runs, Phase.JUDGED), analyses, ends)
+
+
+def failures_in(
+    outcomes: Iterable[AuditEvent], analyses: Sequence[AuditEvent] = (), ends: Iterable[AuditEvent] = ()
+) -> dict[tuple[str, str], WorkloadFailure]:
+    """Return the failures in all outcomes of some runs, by run and workload. ``is_open`` is not set.
+
+    ``ends`` are the events that ended the faults. One that followed its outcome updates the explanation.
+    """
+    end_of = {(end.run, end.target): end for end in ends}
     failures = {}
     for run, of_run in group_by(without_revised(outcomes), attrgetter("run")).items():
         latest = {workload: judged for judged in of_run for workload in _failed_workloads(judged)}
         targets = workload_names(latest) if len(latest) > 1 else {}
         for workload, judged in latest.items():
-            failures[run, workload] = _explain(workload, judged, analyses, targets.get(workload, ""))
+            failure = _explain(workload, judged, analyses, targets.get(workload, ""))
+            end = end_of.get((run, judged.target))
+            failures[run, workload] = _with_late_end(failure, judged, end) if end else failure
     return failures
 
 
@@ -277,6 +297,13 @@ def find_workload(name: str, workloads: Collection[str], run: str) -> str:
         choices = f"; choose from: {join_first(sorted(map(short_names, workloads)), MOST_CHOICES)}" if workloads else ""
         raise UsageError(f"--target {quoted(name)} did not fail in run {run}{choices}")
     return matches[0]
+
+
+def describe_analysis(analysis: AnalysisData) -> str:
+    """Return a sentence with an analysis's author, causes and remedies."""
+    causes = [f"{row.why} (remedy: {row.remedy})" if row.remedy else row.why for row in analysis.causes]
+    text = "; ".join(causes) or analysis.detail
+    return text and sentence(f"analysed by {analysis.author}: {text}")
 
 
 def read_analyses(ledger: Ledger) -> list[AuditEvent]:
@@ -355,6 +382,15 @@ def _explain(workload: str, judged: AuditEvent, analyses: Sequence[AuditEvent], 
     recorded = (AnalysisData.of(each) for each in analyses if each.run == judged.run and each.seq >= judged.seq)
     own = [each for each in recorded if each.workload in ("", workload)]
     return replace(failure, is_analysed=is_done, diagnosis=data.cause_of(workload), analyses=own)
+
+
+def _with_late_end(failure: WorkloadFailure, judged: AuditEvent, end: AuditEvent) -> WorkloadFailure:
+    is_late = end.seq > judged.seq or EndData.of(end).is_unwatched  # the end that a health check found has no row
+    data = OutcomeData.of(judged)
+    if not is_late or (end.phase is Phase.CLOSED and data.group not in ("", failure.workload)):
+        return failure
+    explanation = without_repairs(failure.explanation, data, end).with_notes(describe_late_end(end, data.group))
+    return replace(failure, explanation=explanation)
 
 
 def _failed_workloads(judged: AuditEvent) -> list[str]:

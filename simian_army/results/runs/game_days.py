@@ -189,7 +189,7 @@ def ended_step_result(state: str, reason: str, run: RunRecord, expect: str) -> R
     if failed_game_day_probe and explanation.users == NOT_MEASURED:
         explanation = replace(explanation, users="")  # the run's events lack that probe's requests
     stored = replace(stored, explanation=explanation, callers=found.callers, workloads=found.workloads)
-    return stored.with_later(*found.later)
+    return replace(stored, table=found.table, later=found.later) if found.table else stored.with_later(*found.later)
 
 
 def whole_day_result(measured: RunRecord) -> Result:

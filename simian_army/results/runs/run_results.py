@@ -35,29 +35,30 @@ from simian_army.results.base.run_record import (
     held_text,
     read_record,
 )
-from simian_army.results.explain.call_chains import chain_notes
+from simian_army.results.base.workload_rows import WorkloadRow
 from simian_army.results.explain.caller_notes import caller_notes, stranded_callers, traffic_caveats
 from simian_army.results.explain.denials import NAMED, denials_text, explain_denial, findings_text, gaps_text
 from simian_army.results.explain.fault_results import fault_result
 from simian_army.results.explain.measuring_advice import advise_measuring
-from simian_army.results.explain.outcome_explanations import NO_EVENTS, explain_outcome
-from simian_army.results.explain.pod_notes import excuse_notes, pod_notes
+from simian_army.results.explain.outcome_explanations import explain_outcome
+from simian_army.results.explain.pod_notes import pod_notes
 from simian_army.results.explain.user_impact import (
     NOT_MEASURED,
-    describe_counter_gaps,
-    describe_unmeasured_callers,
-    describe_unproven_routes,
     describe_users,
     distinct_probes,
     totals_of,
 )
-from simian_army.results.explain.workload_notes import is_closed_by, run_retest_notes, side_effect_notes, workload_notes
+from simian_army.results.explain.workload_notes import (
+    is_closed_by,
+    retest_notes,
+    run_retest_notes,
+    workload_notes,
+)
 from simian_army.results.runs.failures import failures_in
+from simian_army.results.runs.workload_table import RANKS, summarise_failures, workload_table
 from simian_army.results.verdict.known_use import unmeasured_callers
 from simian_army.results.verdict.real_work import doubtful_workloads, has_counters
-from simian_army.results.verdict.real_work_notes import annotation_notes, describe_real_work, describe_request_gaps
-
-_RANKS = ("failed", "inconclusive", "passed", "not tested")
+from simian_army.results.verdict.real_work_notes import describe_real_work, describe_request_gaps
 
 
 def result_of(events: Iterable[AuditEvent]) -> Result:
@@ -177,11 +178,6 @@ def with_unsent_requests(measured: str, runs: Sequence[RunRecord]) -> str:
     return f"{measured} Some test requests could not be sent: {reasons}."
 
 
-def count_results(run: RunRecord) -> str:
-    """Return the note that counts the results of a run's several faults."""
-    return f"The run had {len(run.injected)} faults: {tally(fault_result(fault).kind for fault in run.injected)}."
-
-
 def _faults_result(run: RunRecord, measured: Sequence[Result]) -> Result:
     """Return the result of a run that injected faults. Its worst fault supplies the headline and the cause."""
     faults = run.injected
@@ -192,7 +188,8 @@ def _faults_result(run: RunRecord, measured: Sequence[Result]) -> Result:
     ranked = sorted((*results, *measured), key=_rank)
     found = ranked[0]
 
-    explanation = found.explanation if len(results) == 1 else _explain_several(run, ranked)
+    table = workload_table(run, results)
+    explanation = found.explanation if len(results) == 1 else _explain_several(run, ranked, table)
     reports = [report for outcome in outcomes if (report := outcome.pods)]
     details = (*_duration_notes(faults), *caller_notes(run), *pod_notes(reports), *workload_notes(outcomes))
     explanation = replace(explanation, users=_users(run, found, outcomes), details=(*explanation.details, *details))
@@ -205,8 +202,10 @@ def _faults_result(run: RunRecord, measured: Sequence[Result]) -> Result:
         qualifier=worst_qualifier(each.qualifier for each in results) if found.kind == "passed" else "",
         workloads=tuple(item for outcome in outcomes for item in outcome.results.items()),
         callers=tuple(caller for outcome in outcomes for caller in outcome.exposures),
+        table=table,
     )
-    return combined.with_later(*_later_notes(run, results))
+    later = _later_notes(run, results)
+    return replace(combined, later=tuple(later)) if table else combined.with_later(*later)  # the rows have those notes
 
 
 def _later_notes(run: RunRecord, results: Sequence[Result]) -> list[str]:
@@ -232,7 +231,7 @@ def _with_open_failures(run: RunRecord, found: Result) -> Result:
     # The advice of a pass is about other matters.
     again = Advice("Address the reason above, and then repeat the retest")
     inconclusive = result("inconclusive", replace(explanation, next=(again,)), "inconclusive")
-    return replace(inconclusive, later=found.later, callers=found.callers, workloads=found.workloads)
+    return replace(inconclusive, later=found.later, callers=found.callers, workloads=found.workloads, table=found.table)
 
 
 def _rank(found: Result) -> tuple[int, bool, bool]:
@@ -241,49 +240,41 @@ def _rank(found: Result) -> tuple[int, bool, bool]:
     A fault that tested nothing comes last, because it takes nothing from another fault's pass.
     """
     is_explained = found.explanation.cause_code not in ("", CauseCode.UNKNOWN)
-    return _RANKS.index(found.kind), found.state != STUCK, not is_explained
+    return RANKS.index(found.kind), found.state != STUCK, not is_explained
 
 
-def _explain_several(run: RunRecord, ranked: Sequence[Result]) -> Explanation:
+def _explain_several(run: RunRecord, ranked: Sequence[Result], table: Sequence[WorkloadRow]) -> Explanation:
     """Combine the explanations of a run's faults, which are ``ranked`` with the worst first."""
     first = ranked[0].explanation
-    outcomes = [fault.judgement for fault in run.injected]
     steps = _next_steps([each for each in ranked if each.kind == ranked[0].kind])
-    others = [each for each in ranked if each.explanation.headline != first.headline]
     count = len(run.injected)
+    notes = _outcome_notes(run, ranked)
 
-    notes = [note for outcome in outcomes for note in side_effect_notes(outcome)]
-    notes += run_retest_notes(outcomes)
-    notes += excuse_notes([event for outcome in outcomes if outcome.pods for event in outcome.pods.events])
-    notes += [note for evidence in run.evidence for note in annotation_notes(evidence)]
-    notes += [note for evidence in run.evidence for note in chain_notes(evidence)][:NAMED]
-    if (unproven := [outcome for outcome in outcomes if outcome.unproven_routes]) and ranked[0].kind == "passed":
-        callers = sorted({caller for outcome in unproven for caller in outcome.unproven_routes})
-        targets = [outcome.group or outcome.target.name for outcome in unproven]
-        notes.append(sentence(describe_unproven_routes(callers, targets)))
-    unmeasured = sorted({caller for outcome in outcomes for caller in outcome.unmeasured_callers})
-    if unmeasured and ranked[0].kind == "passed":
-        notes.append(sentence(describe_unmeasured_callers(unmeasured)))
-    gaps = sorted({workload for outcome in outcomes for workload in outcome.counter_gaps})
-    if gaps and ranked[0].kind == "passed":
-        notes.append(sentence(describe_counter_gaps(gaps)))
-    notes += [NO_EVENTS for each in ranked if NO_EVENTS in each.explanation.notes]
     if all(each.kind == "passed" for each in ranked):
         names = name_list(fault.group or fault.name for fault in run.injected)
         slowest = max(fault.recovery_seconds or 0.0 for fault in run.injected)
         recovery = f", and the slowest recovery took {duration_text(slowest)}" if slowest else ""
         headline = f"{'Both' if count == 2 else f'All {count}'} faults on {names} passed{recovery}."
-        details = tuple(dict.fromkeys(each.explanation.headline for each in ranked))
+        details = tuple(dict.fromkeys(each.explanation.headline for each in ranked if not table))
         explanation = replace(first, headline=headline, details=details)
+    elif table:
+        explanation = summarise_failures(table, first)
     else:
+        others = [each for each in ranked if each.explanation.headline != first.headline]
         problems = list(dict.fromkeys(each.explanation.headline for each in others if each.kind != "passed"))
-        notes[:0] = [count_results(run), *problems[:NAMED]]
+        kinds = tally(fault_result(fault).kind for fault in run.injected)
+        notes[:0] = [f"The run had {count} faults: {kinds}.", *problems[:NAMED]]
         causes = (f"{each.explanation.headline} {each.explanation.cause}".strip() for each in others)
         explanation = replace(first, details=(*first.details, *dict.fromkeys(causes)))
-        failed = {name for outcome in outcomes for name, each in outcome.results.items() if each.result == "failed"}
-        if len(failed) > 1:
-            explanation = replace(explanation, headline=f"{len(failed)} workloads failed. {first.headline}")
-    return replace(explanation, next=tuple(steps), notes=()).with_notes(*map(short_names, notes))
+    return replace(explanation, next=tuple(steps), notes=()).with_notes(*notes)
+
+
+def _outcome_notes(run: RunRecord, results: Sequence[Result]) -> list[str]:
+    """Return the notes of each fault's own explanation. Only whether a retest counts depends on the whole run."""
+    outcomes = [fault.judgement for fault in run.injected]
+    of_retests = {short_names(note) for each in outcomes for note in retest_notes(each.results, with_reasons=True)}
+    notes = [note for each in results for note in each.explanation.notes if note not in (*of_retests, *each.later)]
+    return [*notes, *map(short_names, run_retest_notes(outcomes))]
 
 
 def _next_steps(results: Sequence[Result]) -> Iterator[Advice]:

@@ -27,6 +27,7 @@ from simian_army.results.base.explanation import Advice, Explanation
 from simian_army.results.base.phrases import name_list
 from simian_army.results.base.result import Result, as_untested, result, sentence
 from simian_army.results.base.run_record import FaultRecord, RunRecord, read_record
+from simian_army.results.base.workload_rows import WorkloadRow
 from simian_army.results.explain.fault_results import fault_result
 from simian_army.results.explain.outcomes import outcome_kind
 from simian_army.results.runs.current_waits import GameDayStep, Wait, is_incomplete, next_wait
@@ -205,10 +206,20 @@ class RunView(Value, dict=True):
         is_known = alone.stage is RunStage.FINISHED or found.kind == "failed"
         return FaultView(fault, alone.stage, found if is_known else None)
 
+    def _with_fixed_rows(self, found: Result) -> Result:
+        """Mark the rows whose failures have been closed, and remove the next steps that only they needed."""
+        fixed = [row for row in found.table if self._closing_runs.get(row.workload)]
+        table = tuple(_as_fixed(row, self._closing_runs[row.workload]) if row in fixed else row for row in found.table)
+        done = {step for row in fixed for step in row.explanation.next}
+        done.difference_update(step for row in table for step in row.explanation.next)
+        steps = tuple(step for step in found.explanation.next if step not in done)
+        return replace(found, table=table, explanation=replace(found.explanation, next=steps))
+
     def _amend(self, found: Result) -> Result:
         """Add what no outcome stores: that failures have been closed, or that the run was never completed."""
+        found = self._with_fixed_rows(found)
         if found.kind == "failed" and self.closed_by:
-            closed = f"This failure is closed: the retest in run {join_first(self.closed_by, NAMED)} passed."
+            closed = _closed_note(self.closed_by)
             return replace(found, explanation=replace(found.explanation, next=())).with_later(closed)
         judged = (workload for fault in self.record.injected for workload in fault.judgement.results)
         if found.kind == "failed" and (fixed := [workload for workload in judged if self._closing_runs.get(workload)]):
@@ -248,6 +259,15 @@ def label_of_outcome(judged: AuditEvent) -> str:
     if found.kind != "passed":
         return found.label
     return (as_untested(found) if outcome.tested_nothing else replace(found, qualifier=outcome.shown_qualifier)).label
+
+
+def _as_fixed(row: WorkloadRow, runs: Sequence[str]) -> WorkloadRow:
+    explanation = replace(row.explanation, next=()).with_notes(_closed_note(runs))
+    return replace(row, explanation=explanation, fixed_by=tuple(runs))
+
+
+def _closed_note(runs: Sequence[str]) -> str:
+    return f"This failure is closed: the retest in run {join_first(runs, NAMED)} passed."
 
 
 def _view(

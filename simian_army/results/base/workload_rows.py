@@ -1,0 +1,79 @@
+"""A run that reached several workloads is shown as a table. Every output renders these rows."""
+
+from collections.abc import Sequence
+from datetime import datetime
+from typing import Any
+
+from simian_army.core.evidence.fault_evidence import ResultKind
+from simian_army.core.util.values import Value, replace
+from simian_army.results.base.explanation import Explanation
+from simian_army.results.base.phrases import duration_text
+
+
+class WorkloadRow(Value):
+    """One workload's worst result in a run, with an ``explanation`` that is only about that workload.
+
+    - ``workload``: its full name. ``name``: its shortest name that is unambiguous in the table.
+    - ``label``: the result as it is shown, with its qualifier.
+    - ``injected``, ``judged``: when its fault began, and when that had a result.
+    - ``recovery_seconds``: how long it took to recover; None if it did not, or if that is unknown.
+    - ``is_stuck``: its fault still has to be reverted. ``fixed_by``: the runs that have closed its failure since.
+    """
+
+    workload: str
+    name: str
+    kind: ResultKind
+    label: str
+    fault: str
+    injected: datetime
+    judged: datetime | None
+    explanation: Explanation
+    recovery_seconds: float | None = None
+    is_stuck: bool = False
+    fixed_by: tuple[str, ...] = ()
+
+    @property
+    def needs_attention(self) -> bool:
+        """True if someone should read the explanation."""
+        return self.kind in ("failed", "inconclusive") and not self.fixed_by
+
+    @property
+    def shown_label(self) -> str:
+        """The result, and whether a failure has been fixed since."""
+        return f"{self.label}, now fixed" if self.fixed_by else self.label
+
+    @property
+    def cause(self) -> str:
+        """The recognised cause in a word or two; ``unknown`` for a failure without one."""
+        return self.explanation.short_cause or ("unknown" if self.kind == "failed" else "")
+
+    @property
+    def observed(self) -> str:
+        """What happened, without the workload's name. An observation replaces the headline if the cause is unknown."""
+        observation = dict(self.explanation.rows()).get("observed")
+        return observation or self.explanation.headline.removeprefix(f"{self.name} ")
+
+    @property
+    def recovery(self) -> str:
+        """The time that the workload took to recover, such as ``2.3 s``; empty if there is none."""
+        return "" if self.recovery_seconds is None else duration_text(self.recovery_seconds)
+
+    def as_json(self) -> dict[str, Any]:
+        """Return the row as it appears in ``--json`` output."""
+        return {
+            "workload": self.workload,
+            "result": self.kind,
+            "label": self.label,
+            "fault": self.fault,
+            "injected": self.injected.isoformat(),
+            "judged": self.judged and self.judged.isoformat(),
+            "recovery_seconds": self.recovery_seconds,
+            "fixed_by": list(self.fixed_by),
+            "explanation": self.explanation.as_json(),
+        }
+
+
+def above_table(explanation: Explanation, table: Sequence[WorkloadRow]) -> Explanation:
+    """Return a run's explanation without the next steps that its rows have. A stuck fault's steps are never folded."""
+    folded = {step for row in table if not row.is_stuck for step in row.explanation.next}
+    return replace(explanation, next=tuple(step for step in explanation.next if step not in folded))
