@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+from contextlib import AbstractContextManager, nullcontext
 from functools import partial
 from pathlib import Path
 from typing import Annotated
@@ -16,7 +17,14 @@ from simian_army.app.fleet import build_fleet
 from simian_army.app.journey_tables import read_journey_tables
 from simian_army.app.limits import read_pauses
 from simian_army.core.util.errors import SimianError, UsageError
-from simian_army.core.util.printed_commands import as_called, simian
+from simian_army.core.util.printed_commands import (
+    UNKNOWN,
+    as_called,
+    config_option,
+    current_destination,
+    simian,
+    thread_destination,
+)
 from simian_army.core.util.values import replace
 from simian_army.features.gameday.report import read_report
 from simian_army.features.resilience.report.formats import write
@@ -65,8 +73,10 @@ def report(
         output.note(f"For the tests that you ran there with other credentials, use -c {other} instead of --context.")
     with open_context(read_config_for_reading(config)) as opened, output.working("reading the ledger ..."):
         context = with_health_check(opened)
-        found = with_pauses(_read_period(context, since), read_pauses(context)) if since else _read_run(context, run)
-
+        with _without_local_path() if since and (file or form) else nullcontext():
+            found = (
+                with_pauses(_read_period(context, since), read_pauses(context)) if since else _read_run(context, run)
+            )
     if file:
         output.save(file, write(found, form or format_of(file)))
     elif form is None and output.is_terminal() and isinstance(found, Report) and _has_faults(found):
@@ -78,6 +88,12 @@ def report(
     else:
         output.document(write(found, form))
     return 0
+
+
+def _without_local_path() -> AbstractContextManager[None]:
+    """Put a placeholder for the configuration's path into commands, because other people read a period's report."""
+    destination = current_destination()
+    return thread_destination(destination._replace(config=UNKNOWN.config) if config_option() else destination)
 
 
 def _has_faults(found: Report) -> bool:

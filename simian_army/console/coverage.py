@@ -74,7 +74,7 @@ class CoverageSource(Value):
 def coverage_view(source: CoverageSource) -> View:
     """Create the page with the matrix, which the URL parameters ``q`` (search) and ``state`` filter."""
     read = partial(_read, source)
-    return View("/coverage", "Coverage", "matrix_page.html", read, is_live=True, in_navigation=False)
+    return View("/coverage", "Search", "matrix_page.html", read, is_live=True)
 
 
 def map_values(source: CoverageSource, active: frozenset[str]) -> Mapping[str, object]:

@@ -12,8 +12,9 @@ from functools import cache, partial
 
 from simian_army.console.attribution import affected_targets, is_part_of_name, is_whole_name, read_outcomes
 from simian_army.console.model import Console, View
-from simian_army.console.runs import ShownRun, group_by_run, show_runs
+from simian_army.console.runs import ShownRun, denied_workloads, group_by_run, show_runs
 from simian_army.core.events.event import AuditEvent, Phase
+from simian_army.core.events.payloads.runs import SummaryData
 from simian_army.core.model.entities import Target
 from simian_army.core.model.targets import LONGEST_NAME, group_as_target
 from simian_army.core.util.errors import UsageError
@@ -53,9 +54,8 @@ class Filters(Value):
         return is_namespace or (is_part_of_name if self.is_partial else is_whole_name)(self.workload, target)
 
     def is_named(self, workload: str) -> bool:
-        """Return True if the filter names this workload, such as ``shop/Deployment/web``."""
-        matches = is_part_of_name if self.is_partial else is_whole_name
-        return matches(self.workload, group_as_target(workload))
+        """Return True if the filter names this workload, such as ``shop/Deployment/web``, or its namespace."""
+        return self.matches(group_as_target(workload))
 
 
 class HistoryPage(Value):
@@ -122,12 +122,14 @@ def _is_part_of_monkey(text: str, entry: str) -> bool:
 
 
 def _affecting(ledger: SqlLedger, runs: Sequence[str], filters: Filters) -> Iterator[str]:
-    """Yield the runs whose faults affected the filter's target or namespace, directly or indirectly."""
+    """Yield the runs whose faults affected the filter's target or namespace, directly or indirectly, or were denied."""
+    summaries = ((event.run, SummaryData.of(event)) for event in ledger.read_runs(runs, Phase.DENIED))
+    denied = {run for run, summary in summaries if any(map(filters.is_named, denied_workloads(summary)))}
     intents = ledger.read_runs(runs, Phase.INTENDED)
     outcomes = read_outcomes(ledger, intents)
     for run, own in group_by_run(runs, intents).items():
         targets = (target for intent in own for target in affected_targets(intent, outcomes[intent.seq]))
-        if any(map(filters.matches, targets)):
+        if run in denied or any(map(filters.matches, targets)):
             yield run
 
 

@@ -6,6 +6,7 @@ import threading
 from collections.abc import Callable, Iterator, Mapping, Sequence
 from contextlib import AbstractContextManager, ExitStack, contextmanager
 from pathlib import Path
+from typing import Literal
 
 from msgspec import field
 
@@ -157,7 +158,7 @@ class Answer(Value):
 
     word: str
     text: str = ""
-    status: Status = "passed"
+    status: Status | Literal["active"] = "passed"
     lines: Sequence[str] = ()
     explanation: Explanation | None = None
     confirmation: Confirmation | None = None

@@ -11,6 +11,8 @@ from datetime import datetime, timedelta
 from functools import cache, partial
 from itertools import islice
 
+from markupsafe import Markup
+
 from simian_army.actions.fleet_state import FleetState, active_faults, read_summary
 from simian_army.actions.open_days import OpenDay, how_to_go_on, how_to_resume
 from simian_army.app.actors import ANONYMOUS
@@ -36,9 +38,11 @@ from simian_army.features.gameday.control import state_text
 from simian_army.recovery.watchdog.state import BY_RECORD, KnownFault
 from simian_army.report.model import PeriodReport
 from simian_army.report.periods import read_period
+from simian_army.report.web_page import write_period
 from simian_army.report.words import key_figures
 from simian_army.results.base.explanation import Advice
 from simian_army.results.base.result import sentence
+from simian_army.results.explain.later_events import END_PHASES
 from simian_army.results.fleet.fleet_summary import Condition, FleetSummary, Hold
 from simian_army.results.runs.failures import FAILURE_PHASES
 from simian_army.results.runs.game_day_progress import FOR_PERSON
@@ -121,8 +125,8 @@ class _Sources(Value):
     report: CachedRead[PeriodReport]
 
 
-def now_view(console: Console, coverage: CoverageSource) -> View:
-    """Create the console's home page."""
+def now_views(console: Console, coverage: CoverageSource) -> tuple[View, View]:
+    """Create the console's home page, and the page with the report that its tiles link to."""
     context = console.context
     guard = cache(partial(blackout_guard, context.loaded, context.clock))  # it caches the calendars
     platforms = console.agents_fleet.platforms if console.agents_fleet else None
@@ -135,17 +139,29 @@ def now_view(console: Console, coverage: CoverageSource) -> View:
     console.closing.callback(sources.failing.close)
     console.closing.callback(sources.report.close)
     values = partial(_read, console, sources, cached_reader(console, size=2))
-    return View("/", "Now", "now.html", values, is_live=True, actions=(*ACTIONS, APPROVE))
+    return (
+        View("/", "Now", "now.html", values, is_live=True, actions=(*ACTIONS, APPROVE)),
+        View(
+            "/period", "Report", "period_page.html", partial(_read_period_page, console, coverage), in_navigation=False
+        ),
+    )
+
+
+def _read_period_page(console: Console, coverage: CoverageSource, _query: Mapping[str, str]) -> Mapping[str, object]:
+    coverage.refresh()
+    html = write_period(_read_report(console.context, coverage), in_console=True)
+    return {"report": Markup(html)}  # noqa: S704 - escaped
 
 
 def _read(console: Console, sources: _Sources, read: RunReader, _query: Mapping[str, str]) -> Mapping[str, object]:
     context = console.context
     now = context.clock.now()
-    failures_version = [context.ledger.last_seq(phase) for phase in FAILURE_PHASES]
+    around = console.readings.get()
+    failures_version = [context.ledger.last_seq(phase) for phase in (*FAILURE_PHASES, *END_PHASES)]
+    failures_version.append(len(context.ledger.open_faults()))  # a health check adds no row
     sources.coverage.refresh()
     sources.failing.refresh(MAX_AGE, failures_version)
     sources.blackout.refresh(MAX_AGE, now.replace(second=0, microsecond=0))  # one begins and ends on a full minute
-    around = console.readings.get()
     faults = active_faults(context, around.watchdog)
     runs = list(_open_runs(context, [fault for fault in faults if not fault.proof]))
     overdue = [fault for fault in faults if fault.is_overdue(now)]
@@ -154,12 +170,11 @@ def _read(console: Console, sources: _Sources, read: RunReader, _query: Mapping[
     failing = failing or FailingWorkloads(error=f"cannot read the failures: {error or 'no response yet'}")
     summary = read_summary(context, around, faults, failing, _blackout(sources.blackout))
     if coverage := sources.coverage.get()[0]:
-        sources.report.refresh(REPORT_AGE, (failures_version, coverage.totals))
+        sources.report.refresh(REPORT_AGE, (failures_version[: len(FAILURE_PHASES)], coverage.totals))
     report, _ = sources.report.get(PATIENCE)
 
     stuck = [run.id for run in runs if run.is_stuck]
-    explained = {*stuck, *(row.failure.run for row in summary.failures)}
-    endings = {run: lines for run, lines in _endings(context).items() if run not in explained}
+    endings = {run: lines for run, lines in _endings(context).items() if run not in stuck}
     return {
         **map_values(sources.coverage, _affected_workloads(runs)),
         "failures": list(group_by(reversed(summary.failures), lambda row: row.failure.workload).values()),
@@ -212,7 +227,7 @@ def _line(context: Context, summary: FleetSummary, runs: Sequence[OpenRun], harm
         others = f" and {counted(len(runs) - 1, 'other run')}" if len(runs) > 1 else ""
         fleet = f"{state} {summary.counts}" if summary.holds else summary.counts
         text = f"{runs[0].what}{others}, {_until(context, runs)}. {fleet}"
-        return Answer("Fault active.", text, "failed", lines)
+        return Answer("Fault active.", text, "failed" if any(run.is_stuck for run in runs) else "active", lines)
     if harm or summary.failing or summary.is_alarming:
         return Answer(state, summary.counts, "inconclusive", lines)
     return Answer(state, summary.counts, "skipped" if summary.holds else "passed", lines)

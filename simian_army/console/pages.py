@@ -14,7 +14,7 @@ from simian_army.console.access import LONGEST_REASON
 from simian_army.console.attribution import who_is_behind
 from simian_army.console.model import MAY_NOT_START, Answer, Console, View
 from simian_army.core.util.errors import SimianError
-from simian_army.core.util.printed_commands import SHELL_COMMANDS, simian
+from simian_army.core.util.printed_commands import simian
 from simian_army.core.util.text import join_first, span
 from simian_army.core.util.values import Value
 from simian_army.features.resilience.report import page as resilience_page
@@ -42,6 +42,11 @@ class Pages(Value):
     def page(self, view: View, query: Mapping[str, str]) -> str:
         """Render a view inside the console's layout, as a complete HTML page."""
         return self._layout(view.title, view=view, content=self.content(view, query), answer=None, is_locked=False)
+
+    def report(self, title: str, content: str) -> str:
+        """Put a report's content, which its own templates have escaped, inside the console's layout."""
+        view = View("/report", title, "", lambda _query: {})
+        return self._layout(title, view=view, content=Markup(content), answer=None, is_locked=False)  # noqa: S704
 
     def answer(self, answer: Answer, *, is_locked: bool) -> str:
         """Render the response to a button click.
@@ -88,5 +93,5 @@ def policy() -> str:
 @cache
 def _environment() -> Environment:
     templates = environment("simian_army.console", resilience_page.TEMPLATES)
-    templates.globals.update(span=span, join_first=join_first, simian=simian, shell_commands=SHELL_COMMANDS)
+    templates.globals.update(span=span, join_first=join_first, simian=simian)
     return templates

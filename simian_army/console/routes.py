@@ -61,7 +61,7 @@ def console_app(console: Console, views: Sequence[View]) -> ASGIApp:
     routes = [route for view in views for route in _routes_of(pages, view)]
     routes += [Route(f"/static/{file.name}", partial(_send_file, file)) for file in STATIC.iterdir()]
     routes.append(Route("/static/copy.js", _send_copy_script))
-    routes.append(Route("/report", partial(_show_report, console)))
+    routes.append(Route("/report", partial(_show_report, pages)))
     refuse = partial(_refuse, pages)
     app = Starlette(routes=routes, exception_handlers={HTTPException: refuse, SimianError: refuse})
     return only_from_here(app, policy())
@@ -125,24 +125,24 @@ def _do(console: Console, action: Action, form: Mapping[str, str], *, has_secret
     return action.do(visit)
 
 
-async def _show_report(console: Console, request: Request) -> Response:
-    secret = _require_secret(console, request)
+async def _show_report(pages: Pages, request: Request) -> Response:
+    secret = _require_secret(pages.console, request)
     run = request.query_params.get("run", "").strip()[:MAX_NAME]
     if not run or not run.isprintable():
         raise UsageError("specify a run or a game day: /report?run=ID")
-    return HTMLResponse(add_secret(await _in_thread(partial(_report_page, console, run)), secret))
+    return HTMLResponse(add_secret(await _in_thread(partial(_report_page, pages, run)), secret))
 
 
-def _report_page(console: Console, run: str) -> str:
-    """Return a run's HTML report, with a link back to the console and links to the tested workloads."""
+def _report_page(pages: Pages, run: str) -> str:
+    """Return a run's HTML report inside the console's layout, with links to the tested workloads."""
+    console = pages.console
     console.readings.recoveries.begin()()
     report = read_report(console.context, events_of(console.context, run))
     workloads = dict.fromkeys(subject.name for subject in report.tested if subject.name.count("/") > 1)
     links = {name: f"/workload?{urlencode({'id': name})}" for name in islice(workloads, MAX_LINKS)}
-    links = {"Back to the console": "/", **links}
     if report.resilience is None:
-        return web_page.write_report(report, links)
-    return resilience_page.write_report(report, patch_yaml, links)
+        return pages.report(report.title, web_page.write_report(report, links))
+    return pages.report(report.title, resilience_page.write_report(report, patch_yaml, links))
 
 
 async def _send_file(file: Path, _request: Request) -> Response:

@@ -8,6 +8,7 @@ from functools import lru_cache
 
 from simian_army.console.model import Answer, Console
 from simian_army.core.events.event import AuditEvent
+from simian_army.core.events.payloads.runs import SummaryData
 from simian_army.core.util.text import join_first
 from simian_army.core.util.values import Value, replace
 from simian_army.results.base.result import result
@@ -15,6 +16,7 @@ from simian_army.results.base.run_record import RunRecord
 from simian_army.results.fleet.workload_faults import reached_workloads
 from simian_army.results.runs.view import RunStage, RunView
 from simian_army.results.runs.view_reader import RunViews
+from simian_army.results.runs.workload_table import summarise_failures
 
 NAMED_FAULTS = 3
 """How many of a run's faults are named. The run's report lists them all."""
@@ -101,14 +103,25 @@ def _as_seen_by(is_named: Callable[[str], bool], view: RunView) -> ShownRun:
     shown = show_run(view)
     reached = list(reached_workloads(view, is_named))
     own = [each.fault for each in reached if each.was_injected and is_named(each.workload)]
+    if not own and reached and any(map(is_named, denied_workloads(view.record.summary))):
+        denied = Answer("Denied:", "Its fault was denied, so this run tested only other workloads.", "skipped")
+        return replace(shown, faults="", state=denied, kind="not tested", judged=None, did_nothing=True)
     if not own or len(own) == len(reached) == 1:
         return shown
     worst = min(own, key=lambda fault: _WORST_FIRST.index(fault.result))
     faults = join_first([f"{fault.fault} on {fault.target}" for fault in own], NAMED_FAULTS)
     if worst.result == "running" or worst.explanation is None:
         return replace(shown, faults=faults, state=Answer("Running:", f"{faults} …", "skipped"), kind="", judged=None)
-    outcome = replace(result(worst.result, worst.explanation), qualifier=worst.shown_qualifier)
+    rows = tuple(row for row in view.shown.table if is_named(row.workload))
+    explanation = summarise_failures(rows, rows[0].explanation if rows else worst.explanation)
+    outcome = replace(result(worst.result, explanation), qualifier=worst.shown_qualifier)
+    outcome = replace(outcome, table=rows if len(rows) > 1 else ())
     return replace(shown, faults=faults, state=Answer.of(outcome), kind=worst.result)
+
+
+def denied_workloads(summary: SummaryData) -> list[str]:
+    """Return the workloads that a run's denied faults would have affected."""
+    return [name for fault in summary.denied for name in (fault.group, *fault.reached) if name]
 
 
 def state_of(view: RunView, lines: Sequence[str] = ()) -> Answer:

@@ -20,7 +20,7 @@ from simian_army.console.game_day.view import game_day_view
 from simian_army.console.history import history_view
 from simian_army.console.model import Console, View
 from simian_army.console.monkeys import monkeys_view
-from simian_army.console.now import now_view
+from simian_army.console.now import now_views
 from simian_army.console.routes import console_app
 from simian_army.console.secret import SECRET, issue_secret
 from simian_army.console.was_it_us import was_it_us_view
@@ -63,7 +63,7 @@ def _views(console: Console) -> list[View]:
     """Return the views, in navigation order."""
     coverage = CoverageSource.of(console)
     return [
-        now_view(console, coverage),
+        *now_views(console, coverage),
         coverage_view(coverage),
         history_view(console),
         monkeys_view(console),

@@ -18,6 +18,7 @@ from simian_army.core.util.values import Value, replace
 from simian_army.engine.conformity.findings import KUBERNETES
 from simian_army.engine.conformity.pod_monkeys import DEFAULT_USE, ReplicaBudget, matcher_of, pod_of
 from simian_army.engine.context import CheckContext
+from simian_army.engine.decisions.advice import has_opted_out
 from simian_army.engine.decisions.guards import ask_guard
 from simian_army.engine.screen import OPT_IN
 from simian_army.forecast.labelled_faults import labelled_faults
@@ -190,6 +191,7 @@ class CoverageTable(Value):
             monkeys=tuple(dict.fromkeys(fault.monkey.name for fault in selecting if fault.target_in(candidate))),
             exempt_weaknesses=tuple(each for each in weaknesses if each.exempt),
             is_protected=is_protected,
+            has_opted_out=has_opted_out(candidate.member),
             tests=tuple(tests.latest.values()) if tests else (),
             self_reported=self.read_self_report(workload, tests) if is_testable else None,
             uses_tests=bool(tests) or (is_testable and consents[ANY_TEST].allowed),

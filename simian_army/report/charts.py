@@ -5,6 +5,7 @@ The charts contain no text, so they can be stretched to any width. Each has an a
 
 from __future__ import annotations
 
+from bisect import bisect_right
 from collections.abc import Iterable, Iterator, Sequence
 from itertools import pairwise
 from xml.etree.ElementTree import Element
@@ -12,7 +13,7 @@ from xml.etree.ElementTree import Element
 from simian_army.core.model.kubernetes.pods import PodEvent
 from simian_army.core.util.text import decimal_text
 from simian_army.core.util.times import TimeForm, format_time
-from simian_army.core.util.values import Value
+from simian_army.core.util.values import Value, replace
 from simian_army.report.model import InjectedFault, MeasuredProbe
 from simian_army.report.words import element, samples_of
 from simian_army.results.base.measurements import STAGES, Sample, values_in
@@ -152,7 +153,7 @@ def probe_chart(probe: MeasuredProbe, faults: Sequence[InjectedFault], axis: Axi
 
     The periods in which faults were active are shaded in the background.
     """
-    samples = samples_of(probe)
+    samples = plotted_samples(probe)
     limits = [limit for limit in (probe.measured[-1].low, probe.measured[-1].high) if limit is not None]
     values = [sample.value for sample in samples]
     limits = limits_in_sight(limits, values, probe.measured[-1].unit)
@@ -171,6 +172,20 @@ def probe_chart(probe: MeasuredProbe, faults: Sequence[InjectedFault], axis: Axi
     )
     has_values = any(sample.value is not None for sample in samples)
     return Plot.of(svg, scale, probe.measured[-1].unit) if has_values else Plot(svg)
+
+
+def plotted_samples(probe: MeasuredProbe) -> list[Sample]:
+    """Return a probe's samples in order. A failed one has its slowest response, because its median may look healthy."""
+    seconds = sorted((second for item in probe.measured for second in item.requests), key=lambda second: second.at)
+    starts = [second.at for second in seconds]
+    plotted = []
+    first = 0
+    for sample in samples_of(probe):
+        last = bisect_right(starts, sample.at)
+        times = [second.slowest for second in seconds[max(0, first - 1) : last] if second.slowest is not None]
+        plotted.append(replace(sample, value=max(times)) if sample.fine is False and times else sample)
+        first = last
+    return plotted
 
 
 def curve(name: str, samples: Sequence[Sample], scale: Scale, axis: Axis) -> Element:

@@ -13,6 +13,9 @@ ACTIVE = "fault active"
 
 MAP_SYMBOLS = {ACTIVE: "!", **CELL_SYMBOLS, NOT_OPTED_IN: NOT_EXPECTED, PROTECTED: NOT_EXPECTED}
 
+MAX_NAMED = 30
+"""A map with no more workloads has room for their names."""
+
 MAX_LARGE_SQUARES = 300
 """A map with more workloads has smaller squares, so that 2,000 fit on a laptop's screen."""
 
@@ -40,6 +43,11 @@ class FleetMap(Value):
     def size(self) -> int:
         """The number of workloads."""
         return sum(len(group.lines) for group in self.groups)
+
+    @property
+    def is_named(self) -> bool:
+        """True if each square is followed by its workload's name."""
+        return self.size <= MAX_NAMED
 
     @property
     def is_dense(self) -> bool:

@@ -13,9 +13,10 @@ from simian_army.core.util.times import TimeForm, format_time, zone_name
 from simian_army.report import coverage as coverage_text
 from simian_army.report import journey_table
 from simian_army.report.charts import Axis, limits_in_sight
-from simian_army.report.findings.recorded import TargetProblems, split_info
+from simian_army.report.findings.recorded import TargetProblems, by_rule, split_info
 from simian_army.report.matrix import CELL_SYMBOLS, Matrix, matrix_of
 from simian_army.report.model import LedgerRows, PeriodReport, Report, Section, Workload
+from simian_army.report.period_failures import by_cause
 from simian_army.report.step_charts import day_axis, steps_of
 from simian_army.report.words import (
     CAME_BACK,
@@ -121,6 +122,8 @@ def write_period(report: PeriodReport) -> str:
             f"**{report.coverage.totals.count}.**" if report.coverage else "",
             bullets(*map(_key_figure, key_figures(report))),
             *map(text, report.gaps),
+            *_listing("Failing today", ("cause", "workload", "team", "test", "since"), _open_rows(report)),
+            *_listing("Fixed in this period", ("workload", "team", "cause", "fixed on"), _fixed_rows(report)),
             table(("week of", "passed", "failed", "inconclusive"), weeks) if weeks else "",
             bullets(f"fleet: {text(report.fleet)}, {text(locations_text(report.locations))}"),
             advice_list(report.advice),
@@ -335,6 +338,9 @@ def _workload_cells(row: WorkloadRow) -> tuple[str, ...]:
 
 
 def _findings(problems: Sequence[TargetProblems]) -> Iterator[str]:
+    if len(problems) > 1:
+        totals = ((each.rule, each.severity, len(each.findings)) for each in by_rule(problems))
+        yield table(("rule", "severity", "findings"), totals)
     for heading, groups in zip(("Findings", INFO), split_info(problems), strict=True):
         yield f"## {heading}" if groups else ""
         for group in groups:
@@ -344,6 +350,21 @@ def _findings(problems: Sequence[TargetProblems]) -> Iterator[str]:
 
 def _finding(finding: FindingData) -> str:
     return f"**{text(finding.severity)} {text(finding.rule)}:** {_advice(Advice(finding.detail, finding.remedy))}"
+
+
+def _open_rows(report: PeriodReport) -> list[tuple[str, ...]]:
+    return [
+        (group.cause or "unknown", each.name, ", ".join(each.owners), each.fault, format_time(each.at, TimeForm.DATE))
+        for group in by_cause(report.open_failures)
+        for each in group.failures
+    ]
+
+
+def _fixed_rows(report: PeriodReport) -> list[tuple[str, ...]]:
+    return [
+        (each.name, ", ".join(each.owners), each.cause, format_time(each.fixed or each.at, TimeForm.DATE))
+        for each in report.fixed_failures
+    ]
 
 
 def _follow_ups(report: PeriodReport) -> Iterator[str]:

@@ -10,6 +10,7 @@ from simian_army.core.util.text import counted, one_line
 from simian_army.core.util.values import Value
 from simian_army.report.coverage import NO_OWNER, cell_text, overall_text
 from simian_army.results.fleet.coverage import (
+    NOT_OPTED_IN,
     OVERALL_STATES,
     STATES,
     Cell,
@@ -136,7 +137,9 @@ def _owner(workload: WorkloadCoverage) -> str:
 
 
 def _line(workload: WorkloadCoverage, columns: Sequence[str]) -> Line:
-    overall = Mark(WITH_CAVEAT if workload.qualifier else workload.state, overall_text(workload))
+    is_opted_out = workload.has_opted_out and workload.state == NOT_OPTED_IN
+    text = "opted out" if is_opted_out else overall_text(workload)
+    overall = Mark(WITH_CAVEAT if workload.qualifier else workload.state, text)
     cells = map(workload.cells.get, columns)
     return Line(workload.id, workload.name, overall, tuple(_mark(cell) if cell else None for cell in cells))
 

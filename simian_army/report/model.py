@@ -375,7 +375,7 @@ class Workload(Value):
     - ``clean``, ``bad``, ``inconclusive``: how many tests passed, failed and were inconclusive.
     - ``faults``: the kinds of fault that were injected.
     - ``tested``: the workload's revision and images at the time of its last test.
-    - ``latest_run``: the ID of that test's run.
+    - ``latest_run``: the ID of that test's run. ``qualifier``: what that test leaves unproven, if it passed.
     """
 
     name: str
@@ -390,6 +390,7 @@ class Workload(Value):
     problems: tuple[Problem, ...]
     tested: Subject
     latest_run: str = ""
+    qualifier: str = ""
 
 
 class Occurrence(Value):
@@ -419,12 +420,16 @@ class Recurrence(Value):
 
 
 class Week(Value):
-    """The number of tests with each result in the week that begins on the Monday ``start``, in the fleet's zone."""
+    """The number of tests with each result in the week that begins on the Monday ``start``, in the fleet's zone.
+
+    ``qualified`` counts the passes that leave something unproven. They are among the ``passed``.
+    """
 
     start: date
     passed: int
     failed: int
     inconclusive: int
+    qualified: int = 0
 
     @property
     def tests(self) -> int:
@@ -459,6 +464,33 @@ class PastGameDay(Value):
     headline: str
 
 
+class PeriodFailure(Value):
+    """A workload's failure or weakness, which is either open today or was closed in the period.
+
+    - ``fault``: the kind of fault, or the title of the resilience test.
+    - ``explanation``: its next steps are those that remain to be done.
+    - ``recorded``: the causes that people have recorded. ``is_analysed`` is also True if it needs none.
+    - ``fixed``, ``fixed_by``: when a retest closed it, and in which run.
+    """
+
+    workload: str
+    name: str
+    owners: tuple[str, ...]
+    run: str
+    at: datetime
+    fault: str
+    explanation: Explanation
+    recorded: tuple[str, ...] = ()
+    is_analysed: bool = False
+    fixed: datetime | None = None
+    fixed_by: str = ""
+
+    @property
+    def cause(self) -> str:
+        """The causes that people recorded, or else the one that the run recognised."""
+        return "; ".join(self.recorded) or self.explanation.short_cause or "unknown"
+
+
 class PeriodReport(Value):
     """The report for a period of time, such as the last month.
 
@@ -489,4 +521,6 @@ class PeriodReport(Value):
     gaps: tuple[str, ...] = ()
     conformity: Conformity | None = None
     game_days: tuple[PastGameDay, ...] = ()
+    open_failures: tuple[PeriodFailure, ...] = ()
+    fixed_failures: tuple[PeriodFailure, ...] = ()
     journeys: Sequence[JourneyTable] = ()

@@ -10,7 +10,7 @@ from simian_army.core.events.payloads.findings import FindingData
 from simian_army.core.events.payloads.runs import RunData
 from simian_army.core.model.targets import group_as_target
 from simian_army.ledger.ledger import SqlLedger
-from simian_army.report.findings.recorded import is_settled, problems_in
+from simian_army.report.findings.recorded import by_rule, is_settled, problems_in
 from simian_army.report.model import STATUS_OF_KIND, BrokenRule, Conformity, PastGameDay
 from simian_army.results.fleet.coverage import WorkloadCoverage
 from simian_army.results.runs.game_day_progress import read_progress
@@ -32,12 +32,10 @@ def read_conformity(ledger: SqlLedger, since: datetime, rows: Mapping[str, Workl
 
     by_target = {str(group_as_target(row.id)): row for row in rows.values()}
     found = (event for fired in latest.values() for event in _current_findings(ledger, fired, by_target))
-    targets: dict[tuple[str, str], dict[str, None]] = {}
-    for problems in problems_in(found):  # the most severe come first
-        for finding in problems.findings:
-            targets.setdefault((finding.rule, finding.severity), {})[problems.target] = None
-    rules = [BrokenRule(rule, severity, tuple(names)) for (rule, severity), names in targets.items()]
-    rules.sort(key=lambda rule: (rule.severity != "error", rule.severity != "warning", -len(rule.targets), rule.rule))
+    rules = (
+        BrokenRule(each.rule, each.severity, tuple(dict.fromkeys(target for target, _ in each.findings)))
+        for each in by_rule(problems_in(found))
+    )
     return Conformity(tuple(fired.run for fired in latest.values()), tuple(rules))
 
 

@@ -6,7 +6,7 @@ For each workload, the report shows its test results, what was done about each f
 from __future__ import annotations
 
 from collections import Counter, defaultdict
-from collections.abc import Callable, Container, Iterator, Mapping, Sequence
+from collections.abc import Callable, Collection, Container, Iterator, Mapping, Sequence
 from datetime import date, datetime, timedelta
 from functools import partial
 from heapq import merge
@@ -44,6 +44,7 @@ from simian_army.report.model import (
     worst,
 )
 from simian_army.report.period_activities import read_conformity, read_game_days
+from simian_army.report.period_failures import Closure, read_fixed, read_open
 from simian_army.report.remedies import causes_of, read_causes, same_causes, same_failures
 from simian_army.report.runs import location_in, subjects_of
 from simian_army.results.base.explanation import Advice
@@ -58,7 +59,7 @@ from simian_army.results.fleet.coverage import Coverage, WorkloadCoverage, prove
 from simian_army.results.resilience.closing import Unsettled, experiments_of, settle
 from simian_army.results.resilience.history import summarize_tests
 from simian_army.results.resilience.result import report_result
-from simian_army.results.runs.closures import closed_workloads
+from simian_army.results.runs.closures import closed_by
 from simian_army.results.runs.failures import WRITTEN_OFF, FailureLog, failures_in, read_analyses, retest_command
 from simian_army.results.runs.view_reader import RunViews
 
@@ -83,7 +84,7 @@ class TestedFault(Value):
     ``name`` is the workload. ``tested`` describes its revision, and ``location`` is its cluster, account or server.
     ``report`` is set for resilience tests. ``limit`` says why a pass does not count for the workload, if it does not.
     For a fault, ``still_open`` has the runs in which the workload failed without a retest that closed the failure.
-    ``has_closed`` is True if it closed one of the workload's failures, which may be older than the period.
+    ``closes`` has the runs whose failures of the workload it closed, which may be older than the period.
     """
 
     run: str
@@ -97,7 +98,7 @@ class TestedFault(Value):
     report: ResilienceReport | None = None
     still_open: frozenset[str] = frozenset()
     limit: str = ""
-    has_closed: bool = False
+    closes: frozenset[str] = frozenset()
 
 
 class WorkloadTests(Struct):
@@ -106,7 +107,7 @@ class WorkloadTests(Struct):
     All results are counted, but only the failures and the latest result are stored in full. ``unresolved`` has, for
     each run, the weaknesses that it found and that no later test has closed or found again. ``open_runs`` are those in
     which the workload failed a fault, until a retest closes that failure. ``inherited`` has the open weaknesses from
-    before the period.
+    before the period. ``closures`` has an entry for each failure and weakness that a retest has closed.
     """
 
     latest: TestedFault
@@ -116,7 +117,7 @@ class WorkloadTests(Struct):
     problems: list[Problem] = field(default_factory=list)
     unresolved: dict[str, Unsettled] = field(default_factory=dict)
     open_runs: set[str] = field(default_factory=set)
-    has_closed: bool = False
+    closures: list[Closure] = field(default_factory=list)
 
     def add(self, found: TestedFault, causes: tuple[Cause, ...]) -> None:
         """Add a result. Results must be added in chronological order.
@@ -125,7 +126,7 @@ class WorkloadTests(Struct):
         """
         result = found.result
         retest = f"{format_time(found.at, TimeForm.DATE)}: {_told(found.result)}"
-        retested = self._update_weaknesses(found.run, found.report) if found.report else self._update_failures(found)
+        retested = self._update_weaknesses(found, found.report) if found.report else self._update_failures(found)
         self.problems = [
             replace(problem, retest=retest) if problem.fault == found.kind and problem.run in retested else problem
             for problem in self.problems
@@ -135,7 +136,7 @@ class WorkloadTests(Struct):
             self.problems.append(replace(problem, is_weakness=found.report is not None))
         self.result_kinds[result.kind] += 1
         self.kinds[found.kind] = None
-        self.has_closed |= found.has_closed
+        self.closures += [Closure(found.name, run, found.run, found.at) for run in sorted(found.closes)]
         self.latest = found
 
     def _update_failures(self, found: TestedFault) -> set[str]:
@@ -149,18 +150,23 @@ class WorkloadTests(Struct):
         self.open_runs -= closed
         return closed
 
-    def _update_weaknesses(self, run: str, report: ResilienceReport) -> set[str]:
+    def _update_weaknesses(self, tested: TestedFault, report: ResilienceReport) -> set[str]:
         """Apply a report, and return the earlier runs all of whose weaknesses it has found again or ruled out."""
-        inherited = settle(self.inherited, report)
-        self.has_closed |= len(inherited) < len(self.inherited)
-        self.inherited = inherited
-
         found = {(test.title, each.id): each for test in report.tests for each in test.weaknesses}
+        closed = {
+            key: earlier
+            for earlier, unsettled in {"": self.inherited, **self.unresolved}.items()
+            for key in unsettled.keys() - settle(unsettled, report).keys() - found.keys()
+        }
+        for (_, weakness), earlier in sorted(closed.items()):
+            self.closures.append(Closure(tested.name, earlier, tested.run, tested.at, weakness))
+
+        self.inherited = settle(self.inherited, report)
         remaining = {
             earlier: {key: left for key, left in settle(unsettled, report).items() if key not in found}
             for earlier, unsettled in self.unresolved.items()
         }
-        remaining[run] = {key: experiments_of(each) for key, each in found.items() if not each.exempt}
+        remaining[tested.run] = {key: experiments_of(each) for key, each in found.items() if not each.exempt}
         self.unresolved = {each: weaknesses for each, weaknesses in remaining.items() if weaknesses}
         return remaining.keys() - self.unresolved.keys()
 
@@ -200,6 +206,7 @@ def read_period(  # noqa: PLR0913 - the last three are optional
         workload = tested.setdefault(name, WorkloadTests(found, inherited.get(name, {})))
         workload.add(found, causes_of(causes, found.run, found.name))
         by_week[_monday(found.at), found.result.kind] += 1
+        by_week[_monday(found.at), "qualified"] += bool(found.result.qualifier)
     is_same_cluster = coverage and not is_other_cluster(coverage.cluster, cluster)
     rows = {row.id: row for row in coverage.workloads} if coverage and is_same_cluster else {}
     is_listed_in_full = coverage and is_same_cluster and not coverage.gaps
@@ -207,6 +214,10 @@ def read_period(  # noqa: PLR0913 - the last three are optional
     existing = {name: each for name, each in tested.items() if name not in deleted}
     written_off = _read_written_off(ledger)
     workloads = tuple(_workload(name, found, rows.get(name), written_off) for name, found in sorted(tested.items()))
+    still_open = {(run, each.latest.name) for each in existing.values() for run in each.open_runs} - written_off
+    unlisted = {(run, workload) for run, workload in still_open if workload not in rows}
+    open_failures = tuple(read_open(ledger, rows, unlisted))
+    closures = [closure for each in tested.values() for closure in each.closures]
     summary = _summary(workloads) if ledger.last_seq() else EMPTY
     denied = _always_denied(ledger, since, tested)
     unreadable = _unreadable(ledger, since)
@@ -218,17 +229,19 @@ def read_period(  # noqa: PLR0913 - the last three are optional
         status=worst(workload.status for workload in workloads),
         summary=" ".join(filter(None, (summary, denied, unreadable, _follow_ups(open_remedies, came_back)))),
         workloads=workloads,
-        advice=(*_advice_for_failures(ledger, existing, written_off), *_advice(open_remedies, coverage)),
+        advice=(*_advice_for_failures(ledger, still_open), *_advice(open_remedies, coverage)),
         evidence=_evidence(ledger, since),
         locations=tuple(distinct(each.latest.location for each in tested.values() if each.latest.location)),
         open_remedies=open_remedies,
         came_back=came_back,
         failing=tuple(each.name for each in workloads if each.status == "failed" and each.name in existing),
-        fixed=tuple(workload.name for workload in workloads if _is_fixed(workload, tested[workload.name])),
+        fixed=tuple(each.name for each in workloads if each.status != "failed" and tested[each.name].closures),
         weeks=tuple(_weeks(by_week, since, until)),
         gaps=tuple(filter(None, ("" if workloads else summary, unreadable))),
         conformity=read_conformity(ledger, since, rows),
         game_days=tuple(read_game_days(ledger, since)),
+        open_failures=open_failures,
+        fixed_failures=tuple(read_fixed(ledger, rows, closures)),
     )
     return _with_coverage(report, coverage) if coverage else report
 
@@ -261,12 +274,6 @@ def _with_coverage(report: PeriodReport, coverage: Coverage) -> PeriodReport:
     return replace(report, status=status, summary=summary, coverage=coverage, failing=failing)
 
 
-def _is_fixed(workload: Workload, tested: WorkloadTests) -> bool:
-    """Return True if a retest in the period closed one of the workload's failures, and it is no longer failing."""
-    closed = (each for each in tested.problems if each.run not in (*tested.open_runs, *tested.unresolved))
-    return workload.status != "failed" and (tested.has_closed or any(problem.retest != NOT_YET for problem in closed))
-
-
 def _is_deleted(name: str, latest: TestedFault, listed: Container[str]) -> bool:
     """Return True if coverage lacks a workload. It never lists other clusters, or lone targets such as nodes."""
     return name == latest.name and short_names(name) != name and name not in listed
@@ -287,7 +294,7 @@ def _weeks(counts: Mapping[tuple[date, str], int], since: datetime, until: datet
     """Yield each week of the period, including those without tests."""
     for days in range(0, (_monday(until) - _monday(since)).days + 1, 7):
         start = _monday(since) + timedelta(days=days)
-        yield Week(start, *(counts.get((start, kind), 0) for kind in ("passed", "failed", "inconclusive")))
+        yield Week(start, *(counts.get((start, kind), 0) for kind in ("passed", "failed", "inconclusive", "qualified")))
 
 
 def _status(report: PeriodReport, *, is_complete: bool) -> Status:
@@ -324,20 +331,21 @@ def _by_workload(
     The target's workload gets the fault's result, unless only others failed.
     """
     results = workload_results(judged) if judged else {}
-    open_before = {(failure.workload, failure.fault) for failure in failures}
+    open_before = {(failure.workload, failure.judged.run) for failure in failures}
     if judged:
         failures.add(judged, results)
-    closed = {name for name, _ in open_before - {(failure.workload, failure.fault) for failure in failures}}
+    closed = open_before - {(failure.workload, failure.judged.run) for failure in failures}
     for name, own_result in results.items():  # `failures` lacks those from before the period
         retested = (retest.run for retest in own_result.retests or () if retest.state == "closed")
-        if any(name in closed_workloads(ledger, run) for run in retested):
-            closed.add(name)
+        closed |= {(name, run) for run in retested if judged and (run, name) in closed_by(ledger, judged)}
     failed = [name for name, result in results.items() if result.result == "failed"]
-    names = dict.fromkeys((*(failed or [tested.name]), *sorted(closed)))
+    closed = {(name, run) for name, run in closed if name not in failed}  # in old ledgers, a failure replaces another
+    names = dict.fromkeys((*(failed or [tested.name]), *sorted(name for name, _ in closed)))
 
     for name in names:
         still_open = frozenset(failure.judged.run for failure in failures if failure.workload == name)
-        own = replace(tested, name=name, still_open=still_open, has_closed=name in closed)
+        closes = frozenset(run for workload, run in closed if workload == name)
+        own = replace(tested, name=name, still_open=still_open, closes=closes)
         if name != tested.name:
             own = replace(own, tested=next((each for each in subjects if each.name == name), Subject(name)))
         has_own_result = len(failed) > 1 or name != (failed or [tested.name])[0]
@@ -434,6 +442,7 @@ def _workload(
         problems=tuple(replace(each, retest=RETIRED) if each.run in retired else each for each in tested.problems),
         tested=tested.latest.tested,
         latest_run=latest.run,
+        qualifier=result.qualifier,
     )
 
 
@@ -492,13 +501,10 @@ def _follow_ups(open_remedies: Sequence[Cause], came_back: Sequence[Recurrence])
     return " ".join(f"{what}: {count}." for what, count in counts.items() if count)
 
 
-def _advice_for_failures(
-    ledger: SqlLedger, tested: Mapping[str, WorkloadTests], written_off: Container[tuple[str, str]]
-) -> Iterator[Advice]:
+def _advice_for_failures(ledger: SqlLedger, still_open: Collection[tuple[str, str]]) -> Iterator[Advice]:
     """Yield the next command for each open failure, newest first: its analysis, or else its retest."""
-    still_open = {(run, each.latest.name) for each in tested.values() for run in each.open_runs}
     of_runs = failures_in(ledger.read_runs({run for run, _ in still_open}, Phase.JUDGED), read_analyses(ledger))
-    failures = [failure for key, failure in of_runs.items() if key in still_open and key not in written_off]
+    failures = [failure for key, failure in of_runs.items() if key in still_open]
     if len(failures) == 1:
         yield Advice("See what happened", simian("report {}", failures[0].run))
     for failure in sorted(failures, key=attrgetter("at"), reverse=True)[:NAMED]:

@@ -126,7 +126,7 @@ def read_section(view: RunView, measured: Sequence[AuditEvent] = ()) -> Section:
     return Section(
         name=entry,
         status=status,
-        summary=" ".join((str(shown), *shown.explanation.details)),
+        summary=" ".join((str(shown), *(shown.later if shown.table else ()), *shown.explanation.details)),
         planned="monitor the steady state after a rollout" if rollout else _planned(events, faults),
         run=events[0].run,
         started=events[0].at,

@@ -9,12 +9,14 @@ from functools import cache
 
 from jinja2 import ChoiceLoader, Environment, PackageLoader, StrictUndefined
 
+from simian_army.core.util.printed_commands import SHELL_COMMANDS, split_remedy
 from simian_army.core.util.text import printable
 from simian_army.core.util.times import TimeForm, format_time, zone_name
 from simian_army.report import journey_table
-from simian_army.report.model import Status
+from simian_army.results.base.workload_rows import above_table
 
-SIGNS: Mapping[Status, str] = {"passed": "✓", "failed": "✗", "inconclusive": "?", "skipped": "-"}
+SIGNS: Mapping[str, str] = {"passed": "✓", "failed": "✗", "inconclusive": "?", "skipped": "-", "active": "●"}
+"""The sign of each ``Status``, and of an active fault, which is not a result."""
 
 
 def render(template: str, **values: object) -> str:
@@ -42,6 +44,7 @@ def environment(*packages: str) -> Environment:
     )
     templates.globals.update(signs=SIGNS, format_time=format_time, TimeForm=TimeForm, zone_name=zone_name)
     templates.globals.update(journey_text=journey_table)
+    templates.globals.update(shell_commands=SHELL_COMMANDS, split_remedy=split_remedy, above_table=above_table)
     return templates
 
 

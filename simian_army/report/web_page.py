@@ -7,19 +7,21 @@ from collections.abc import Mapping, Sequence
 from markupsafe import Markup
 
 from simian_army.core.events.event import Phase
+from simian_army.core.util.grouping import group_by
 from simian_army.core.util.times import TimeForm, format_time
-from simian_army.core.util.values import Value
+from simian_army.core.util.values import Value, replace
 from simian_army.judge.model import MetricResult
 from simian_army.report import coverage as coverage_text
 from simian_army.report import words
 from simian_army.report.charts import Axis, Plot, axis_of, fault_chart, probe_chart, values_in_words
 from simian_army.report.comparison_charts import comparison_axis, metric_charts
-from simian_army.report.findings.recorded import split_info
+from simian_army.report.findings.recorded import by_rule
 from simian_army.report.fleet_map import MAP_SYMBOLS, FleetMap, map_of
 from simian_army.report.matrix import CELL_SYMBOLS, Matrix, matrix_of
 from simian_army.report.model import (
     STATUS_OF_METRIC,
     STATUS_OF_VERDICT,
+    WORST_FIRST,
     InjectedFault,
     MeasuredProbe,
     PeriodReport,
@@ -27,9 +29,11 @@ from simian_army.report.model import (
     Section,
     Status,
 )
+from simian_army.report.period_failures import by_cause, team_rows
 from simian_army.report.run_charts import events_by_pod, failure_chart, pod_chart, pod_text, seconds_of, time_chart
 from simian_army.report.step_charts import day_axis, day_probes, step_chart, steps_of
 from simian_army.report.templating import render
+from simian_army.results.base.phrases import workload_names
 from simian_army.results.fleet.coverage import Coverage
 
 LEGEND = {
@@ -61,9 +65,9 @@ LEGEND = {
 """Maps the CSS class of each shape in a chart to its label in the legend."""
 
 SHOWN = 3
-"""The maximum number of faults to describe, and the maximum number of metrics to plot, in a run's charts.
+"""The maximum number of metrics to plot in a run's charts, and of failed probes next to a table of workloads.
 
-The report's tables list every fault, and any notable metrics that are not plotted.
+The report lists the others below the fold.
 """
 
 SHOWN_PODS = 4
@@ -83,7 +87,6 @@ class Row(Value):
 
     lines: Sequence[Line]
     plots: Sequence[Plot]
-    more: str = ""
     is_slim: bool = False
 
 
@@ -110,15 +113,20 @@ class ShownRun(Value):
     other_metrics: Sequence[Sequence[object]]
     causes: Sequence[Sequence[object]]
     denied: Sequence[Sequence[object]]
+    other_probes: Figure | None
 
 
-def write_report(report: Report, links: Mapping[str, str] = {}) -> str:
-    """Render the report of a run or a game day as HTML. ``links`` maps the text of each navigation link to its URL."""
+def write_report(report: Report, links: Mapping[str, str] | None = None) -> str:
+    """Render the report of a run or a game day as HTML.
+
+    The console passes ``links``, which maps workloads to their pages, and gets only the content for its own layout.
+    """
     steps = None if len(report.runs) == 1 else _steps(report)
     return render(
         "report.html",
         report=report,
         links=links,
+        in_console=links is not None,
         words=words,
         statuses=STATUS_OF_VERDICT,
         facts=_facts(report),
@@ -126,17 +134,26 @@ def write_report(report: Report, links: Mapping[str, str] = {}) -> str:
         steps=steps,
         runs=[_run(run, steps) for run in report.runs if not run.is_whole_day],
         probes=[(each.name, words.result_text(each), each.totals or "") for each in day_probes(report)],
-        split_info=split_info,
+        by_rule=by_rule,
     )
 
 
-def write_period(report: PeriodReport) -> str:
-    """Return the HTML report for a period."""
+def write_period(report: PeriodReport, *, in_console: bool = False) -> str:
+    """Return the HTML report for a period or, ``in_console``, only its content."""
     tested = [words.subject_row(workload.tested) for workload in report.workloads]
     latest_runs = {workload.name: workload.latest_run for workload in report.workloads}
     fleet_map, matrix = _render_in_file(report.coverage, latest_runs) if report.coverage else ("", "")
     return render(
-        "period.html", report=report, words=words, tested=tested, map=fleet_map, matrix=matrix, text=coverage_text
+        "period.html",
+        report=report,
+        in_console=in_console,
+        words=words,
+        text=coverage_text,
+        causes=by_cause(report.open_failures),
+        teams=team_rows(report),
+        tested=tested,
+        map=fleet_map,
+        matrix=matrix,
     )
 
 
@@ -200,14 +217,17 @@ def _run(run: Section, steps: Figure | None) -> ShownRun:
     metrics = words.notable_metrics(run.judgement) if run.judgement else []
     drawn = [metric for metric in metrics if metric.affected][:SHOWN]
     compared = _compared(run, drawn)
+    probes = sorted(run.probes, key=lambda probe: WORST_FIRST.index(probe.status))
+    shown = min(SHOWN, sum(probe.status == "failed" for probe in probes)) if run.table else len(probes)
     return ShownRun(
         run,
-        time_line_of(run, steps),
+        time_line_of(replace(run, probes=tuple(probes[:shown])) if run.table else run, steps),
         compared,
         moments=[(format_time(at, TimeForm.SECOND, in_table=True), what) for at, what in words.time_line(run)],
         other_metrics=[(each.name, each.status, each.reason) for each in metrics if not (compared and each in drawn)],
         causes=list(words.cause_rows(run.causes)),
         denied=[(row.target, row.guard, row.reason) for row in words.unsaid_denials(run)],
+        other_probes=_probes_figure(probes[shown:], run.faults),
     )
 
 
@@ -222,27 +242,43 @@ def time_line_of(run: Section, steps: Figure | None = None) -> Figure | None:
     axis = axis_of(run.faults, run.probes)
     if steps and axis.seconds >= steps.axis.seconds / 2:
         return None
-    rows = [_fault_row(run.faults, axis)] if run.faults else []
-    if not any(map(seconds_of, run.probes)):  # the charts of requests mark the pods' events themselves
+    rows = _fault_rows(run.faults, axis)
+    if len(rows) == 1 and not any(map(seconds_of, run.probes)):  # the other charts mark the pods' events themselves
         rows += _pod_rows(run.faults, axis)
     return Figure([*rows, *(row for probe in run.probes for row in _probe_rows(probe, run.faults, axis))], axis)
 
 
-def _fault_row(faults: Sequence[InjectedFault], axis: Axis) -> Row:
-    lines = [
-        Line(f"{fault.kind} on {fault.target}", words.end_text(fault, is_short=True) if fault.is_held else "")
-        for fault in faults[:SHOWN]
-    ]
-    more = f"and {len(faults) - SHOWN} more" if len(faults) > SHOWN else ""
-    return Row(lines, [Plot(fault_chart(faults, axis))], more, is_slim=len(faults) == 1)
+def _probes_figure(probes: Sequence[MeasuredProbe], faults: Sequence[InjectedFault]) -> Figure | None:
+    if not probes:
+        return None
+    axis = axis_of(faults, probes)
+    return Figure([row for probe in probes for row in _probe_rows(probe, faults, axis)], axis)
+
+
+def _fault_rows(faults: Sequence[InjectedFault], axis: Axis) -> list[Row]:
+    """Return a row for each workload. If there is only one, its row names the faults' targets instead."""
+    by_workload = group_by(faults, lambda fault: fault.workload or fault.target)
+    names = workload_names(by_workload)
+    rows = []
+    for workload in sorted(by_workload, key=names.__getitem__):
+        own = by_workload[workload]
+        first = own[0]
+        name = names[workload] if len(by_workload) > 1 or len(own) > 1 else f"{first.kind} on {first.target}"
+        text = words.end_text(first, is_short=True) if first.is_held and len(faults) == 1 else ""
+        rows.append(Row([Line(name, text)], [Plot(fault_chart(own, axis))], is_slim=True))
+    return rows
 
 
 def _pod_rows(faults: Sequence[InjectedFault], axis: Axis) -> list[Row]:
-    injected = min((fault.injected.timestamp() for fault in faults), default=0.0)
-    return [
-        Row([Line(pod, pod_text(events, injected))], [Plot(pod_chart(events, axis))], is_slim=True)
-        for pod, events in list(events_by_pod(faults).items())[:SHOWN_PODS]
-    ]
+    """Return a row for each of the first pods. Their times count from the fault that changed them."""
+    rows = []
+    for pod, events in list(events_by_pod(faults).items())[:SHOWN_PODS]:
+        began = [fault.injected for fault in faults if events[-1] in fault.pods]
+        injected = max((at for at in began if at <= events[0].at), default=began[0])
+        rows.append(
+            Row([Line(pod, pod_text(events, injected.timestamp()))], [Plot(pod_chart(events, axis))], is_slim=True)
+        )
+    return rows
 
 
 def _probe_rows(probe: MeasuredProbe, faults: Sequence[InjectedFault], axis: Axis) -> list[Row]:

@@ -78,7 +78,7 @@ SLOW_REVERT = 10.0
 class KeyFigure(Value):
     """A count that opens a period's report, such as 3 workloads failing. ``tone`` colours it, unless it is 0.
 
-    ``total`` is the denominator, as in 3 of 8 workloads tested.
+    ``total`` is the denominator, as in 3 of 8 workloads tested. ``section`` is the ID of its list in the report.
     """
 
     count: int
@@ -87,6 +87,7 @@ class KeyFigure(Value):
     caption: str
     tone: Status | None = None
     total: int | None = None
+    section: str = "results"
 
     @property
     def label(self) -> str:
@@ -204,18 +205,19 @@ def key_figures(report: PeriodReport) -> Iterator[KeyFigure]:
     if report.coverage:
         totals = report.coverage.totals
         caption = f"{counted(tests, 'test')} in this period"
-        yield KeyFigure(totals.tested, "workload", "tested", caption, total=totals.opted_in)
-        yield KeyFigure(totals.measured, "", "of them measured", "by requests or progress that use the workload")
+        yield KeyFigure(totals.tested, "workload", "tested", caption, total=totals.opted_in, section="coverage")
+        yield KeyFigure(totals.measured, "", "of them measured", "by requests or progress", section="coverage")
     else:  # only coverage knows which workloads count as tested
         yield KeyFigure(tests, "test", "", f"on {counted(len(report.workloads), 'workload')}")
-    yield KeyFigure(len(report.failing), "workload", "failing", name_list(report.failing), "failed")
-    yield KeyFigure(len(report.fixed), "workload", "fixed", name_list(report.fixed), "passed")
+    yield KeyFigure(len(report.failing), "workload", "failing", name_list(report.failing), "failed", section="failing")
+    fixed = name_list(failure.workload for failure in report.fixed_failures)
+    yield KeyFigure(len(report.fixed_failures), "failure", "fixed", fixed, "passed", section="fixed")
     if report.conformity:
         yield _findings_figure(report.conformity)
     if report.game_days:
         labels = Counter(day.label for day in report.game_days)
         caption = ", ".join(f"{count} {label}" for label, count in labels.items())
-        yield KeyFigure(len(report.game_days), "game day", "", caption)
+        yield KeyFigure(len(report.game_days), "game day", "", caption, section="game-days")
 
 
 def conformity_rows(conformity: Conformity) -> list[tuple[str, ...]]:
@@ -337,7 +339,7 @@ def _findings_figure(conformity: Conformity) -> KeyFigure:
     if severities["info"]:
         counts.append(f"{severities['info']} info")
     tone: Status | None = "inconclusive" if severities["error"] or severities["warning"] else None
-    return KeyFigure(severities.total(), "conformity finding", "", ", ".join(counts), tone)
+    return KeyFigure(severities.total(), "conformity finding", "", ", ".join(counts), tone, section="conformity")
 
 
 def _moments(fault: InjectedFault) -> Iterator[tuple[datetime, str]]:

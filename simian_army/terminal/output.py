@@ -23,7 +23,7 @@ from simian_army.core.model.resilience.masking import without_request_values
 from simian_army.core.util import log
 from simian_army.core.util.errors import UsageError
 from simian_army.core.util.log_lines import json_without_commands, message_lines, safe_line, without_commands
-from simian_army.core.util.printed_commands import EMBEDDED, SHELL_COMMANDS, as_called
+from simian_army.core.util.printed_commands import EMBEDDED, SHELL_COMMANDS, as_called, split_remedy
 from simian_army.core.util.remote_user import is_restricted_session, remote_user
 from simian_army.core.util.text import counted, span
 from simian_army.core.util.times import TimeForm, format_time
@@ -43,8 +43,6 @@ NARROW = 32
 """The minimum width for wrapping a table's last column. With less room, its text is printed below each row."""
 WORD = re.compile(r"""(?:[^\s'"]|'[^']*'|"[^"]*")+""")
 """Matches one shell word, including any quoted parts."""
-EXPLAINED = re.compile(rf"(.+?): ((?:{'|'.join(SHELL_COMMANDS)}) .+)")
-"""Matches an explanation followed by a colon and a shell command."""
 COMMAND = re.compile(rf"`[^`]*`|(?<=[: ] )\S*?(?: -m )?(?:{'|'.join(SHELL_COMMANDS)})\w* [a-z-][^`]* -.*")
 """Matches a command that is backquoted, or that has an option and follows a colon or an indent."""
 UNBROKEN = "\0"
@@ -196,19 +194,18 @@ def command(text: str, indent: int = 4) -> None:
 
 def remedy(text: str, lead: str, indent: int) -> None:
     """Print a suggested fix after the text ``lead``. If the fix is a shell command, it gets its own lines."""
-    if explained := EXPLAINED.fullmatch(text):
-        lead = f"{lead}: {explained[1]}" if lead else explained[1]
-        text = explained[2]
-    if text.split(" ", 1)[0] in SHELL_COMMANDS:
-        if _removes_opt_out(text):
+    explanation, shell_command = split_remedy(text)
+    lead = ": ".join(filter(None, (lead, explanation)))
+    if shell_command:
+        if _removes_opt_out(shell_command):
             lead = (
                 f"{lead or 'to allow it'} (the target's owner opted out; ask them before you remove the opt-out label)"
             )
         if lead:
             say(f"{' ' * indent}{lead}:", "yellow")
-        command(text, indent + 2)
+        command(shell_command, indent + 2)
     else:
-        say(f"{' ' * indent}{f'{lead}: ' if lead else ''}{text}", "yellow")
+        say(f"{' ' * indent}{lead}", "yellow")
 
 
 def _removes_opt_out(shell_command: str) -> bool:

@@ -8,6 +8,7 @@ from simian_army.core.util.times import TimeForm, format_time, zone_name
 from simian_army.report import coverage as coverage_text
 from simian_army.report import journey_table, words
 from simian_army.report.model import Cause, PeriodReport, Report, Section
+from simian_army.report.period_failures import by_cause
 from simian_army.results.base.explanation import Explanation
 from simian_army.terminal import output
 from simian_army.terminal.journey_table import print_journey_table
@@ -38,7 +39,7 @@ def print_report(report: Report) -> None:
 
 
 def print_period(report: PeriodReport) -> None:
-    """Print a period's key figures, its newest open failures, the owners' totals and the first next steps."""
+    """Print a period's key figures, its open failures by cause, the owners' totals and the first next steps."""
     output.say(report.title, "bold")
     output.say("; ".join(f"{figure.count} {figure.label}" for figure in words.key_figures(report)))
     for gap in report.gaps:
@@ -46,8 +47,8 @@ def print_period(report: PeriodReport) -> None:
     for table in report.journeys[: output.MAX_ROWS]:
         output.say(journey_table.headline(table))
     workloads = report.coverage.workloads if report.coverage else ()
-    failures = [row[:-1] for row in coverage_text.weakness_rows(workloads)]  # without the long evidence
-    _print_first(coverage_text.WEAKNESS_HEADS[:-1], failures, MAX_FAILURES)
+    causes = [(group.cause or "unknown", group.summary) for group in by_cause(report.open_failures)]
+    _print_first(("Cause", "Failing"), causes, MAX_FAILURES)
     _print_first(coverage_text.OWNER_HEADS, coverage_text.owner_rows(workloads), output.MAX_ROWS)
     print_explanation(Explanation("", next=report.advice[:MAX_STEPS]))
     output.say(report.evidence.verified)

@@ -14,7 +14,7 @@ from simian_army.console.game_day.shown_day import ShownDay
 from simian_army.core.events.event import AuditEvent, Phase
 from simian_army.core.events.payloads.results import SteadyStateData
 from simian_army.core.util.values import Value
-from simian_army.report.charts import Axis, Scale, drawing, limits_in_sight, number_text, probe_chart
+from simian_army.report.charts import Axis, Scale, drawing, limits_in_sight, number_text, plotted_samples, probe_chart
 from simian_army.report.model import MeasuredProbe
 from simian_army.report.runs import read_probes
 from simian_army.report.words import result_parts, samples_of
@@ -65,7 +65,7 @@ def _by_owner(shown: ShownDay) -> dict[str, list[AuditEvent]]:
 
 
 def _plot(shown: ShownDay, probe: MeasuredProbe, owner: str, axis: Axis, *, is_over: bool) -> Plot:
-    samples = samples_of(probe)
+    samples = plotted_samples(probe)
     last = probe.measured[-1]
     bounds = {"exactly": last.low} if last.low == last.high else {"at most": last.high, "at least": last.low}
     numbers = [sample.value for sample in samples if sample.value is not None]

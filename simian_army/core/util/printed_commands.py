@@ -71,6 +71,7 @@ LOCAL_COMMANDS = frozenset({"demo", "init", "judge", "leave", "run", "sandbox", 
 PROGRAM = "simian"
 _ACCEPT_CONTEXT = frozenset({"test", "revert", "report", "coverage"})
 _IN_TEXT = re.compile(rf"(^|`){PROGRAM} (?=([a-z]+))")
+_EXPLAINED = re.compile(rf"(.+?): ((?:{'|'.join(SHELL_COMMANDS)}) .+)")
 _KIND = re.compile(r"[A-Za-z][A-Za-z0-9.-]{0,252}")
 _PLAIN_IN_AWS = re.compile(r"[\w.:/+@-]*")
 
@@ -266,6 +267,14 @@ def installation(*packages: str) -> str:
     python = quote(sys.executable)
     # Environments created by `uv tool install` have no pip.
     return f"{python} -m pip install {names}" if find_spec("pip") else f"uv pip install --python {python} {names}"
+
+
+def split_remedy(remedy: str) -> tuple[str, str]:
+    """Split a suggested fix into its explanation and the shell command that ends it. Either may be empty."""
+    if remedy.split(" ", 1)[0] in SHELL_COMMANDS:
+        return "", remedy
+    explained = _EXPLAINED.fullmatch(remedy)
+    return (explained[1], explained[2]) if explained else (remedy, "")
 
 
 def kubectl(template: str, *values: CommandValue) -> str:

@@ -7,8 +7,9 @@ from msgspec import structs
 from simian_army.core.events.event import BY_INJECT
 from simian_army.core.evidence.causes import CauseCode, FailureCause
 from simian_army.core.util.values import Value, replace
-from simian_army.features.summaries.texts import CAUSE_TEXTS, code_text
+from simian_army.features.summaries.texts import code_text
 from simian_army.features.summaries.workloads import Workload
+from simian_army.results.base.cause_texts import CAUSE_TEXTS
 from simian_army.results.base.explanation import UNKNOWN, Explanation
 from simian_army.results.base.result import sentence
 from simian_army.results.explain.cause_advice import advice_for

@@ -7,6 +7,7 @@ from datetime import datetime
 
 from simian_army.core.events.event import AuditEvent, target_name
 from simian_army.core.events.payloads.findings import FindingData
+from simian_army.core.util.grouping import group_by
 from simian_army.core.util.values import Value
 from simian_army.results.fleet.coverage import TESTS, WorkloadCoverage
 
@@ -18,6 +19,24 @@ class TargetProblems(Value):
 
     target: str
     findings: tuple[FindingData, ...]
+
+
+class RuleFindings(Value):
+    """The findings of one rule and severity, each after the name of its target."""
+
+    rule: str
+    severity: str
+    findings: Sequence[tuple[str, FindingData]]
+
+
+def by_rule(problems: Iterable[TargetProblems]) -> list[RuleFindings]:
+    """Regroup problems by rule. The most severe rules come first, and then those with the most findings."""
+    findings = [(each.target, finding) for each in problems for finding in each.findings]
+    groups = group_by(findings, lambda item: (item[1].rule, item[1].severity))
+    rules = [RuleFindings(rule, severity, own) for (rule, severity), own in groups.items()]
+    return sorted(
+        rules, key=lambda each: (each.severity != "error", each.severity != "warning", -len(each.findings), each.rule)
+    )
 
 
 def problems_in(events: Iterable[AuditEvent]) -> tuple[TargetProblems, ...]:

@@ -133,6 +133,7 @@ class WorkloadCoverage(Value):
     self_reported: SelfReport | None = None
     tests: Sequence[PastTest] = ()
     uses_tests: bool = False
+    has_opted_out: bool = False
 
     @property
     def new_self_report(self) -> SelfReport | None:
@@ -229,7 +230,7 @@ class Totals(Value):
             self.count,
             f"{self.failed} failing" if self.failed else "",
             counted(self.self_reported, "self-reported result") if self.self_reported else "",
-            f"{self.not_opted_in} {'has' if self.not_opted_in == 1 else 'have'} not opted in",
+            f"{self.not_opted_in} {'has' if self.not_opted_in == 1 else 'have'} not opted in" * bool(self.not_opted_in),
             f"{self.protected} {'is' if self.protected == 1 else 'are'} protected" if self.protected else "",
         )
         return "; ".join(filter(None, parts))

@@ -25,14 +25,15 @@ HELPERS: Mapping[str, object] = {
 """The values that the macros in ``resilience_parts.html`` need in their context."""
 
 
-def write_report(report: Report, to_yaml: ToYaml, links: Mapping[str, str] = {}) -> str:
-    """Render the page. ``links`` maps the text of each link to its URL, and is set if the console serves the page."""
+def write_report(report: Report, to_yaml: ToYaml, links: Mapping[str, str] | None = None) -> str:
+    """Render the page or, with ``links``, its content for the console. See ``web_page.write_report``."""
     today = heading.day_of(report)
     template = environment(TEMPLATES).get_template("resilience.html")
     return template.render(
         report=report,
         workloads=[(each, results_of(each.report, today, to_yaml)) for each in report.resilience or ()],
         links=links,
+        in_console=links is not None,
         heading=heading,
         words=words,
         status_of_kind=STATUS_OF_KIND,
