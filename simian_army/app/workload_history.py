@@ -22,6 +22,7 @@ from simian_army.core.events.payloads.faults import CheckedData, PendingData
 from simian_army.core.events.payloads.runs import DecisionRow, SummaryData
 from simian_army.core.model.tested_workloads import is_other_cluster
 from simian_army.core.plugins.discovery import installed
+from simian_army.results.explain.later_events import END_PHASES
 from simian_army.results.fleet import summary_codes as codes
 from simian_army.results.fleet.namespace_summary import HISTORY_DAYS, MAX_FAULTS, Denial
 from simian_army.results.fleet.workload_faults import WorkloadFault, reached_workloads
@@ -55,6 +56,7 @@ class WorkloadHistory(Struct):
     _denials: dict[str, Denial] = field(default_factory=dict)
     _failures: Sequence[WorkloadFailure] = ()
     _last_seq: int | None = None
+    _open_faults: int = 0
     _running: set[str] = field(default_factory=set)
 
     @property
@@ -76,9 +78,13 @@ class WorkloadHistory(Struct):
         changed_runs = self._add(self._read_past(since) if self._last_seq is None else new_events)
         for run in changed_runs | self._running:
             self._read_run(run, now)
-        if self._last_seq is None or any(event.phase in FAILURE_PHASES for event in new_events):
+        phases = (*FAILURE_PHASES, *END_PHASES) if self._failures else FAILURE_PHASES
+        has_changed = any(event.phase in phases for event in new_events)
+        open_faults = len(ledger.open_faults())  # the end that a health check found has no row
+        if self._last_seq is None or has_changed or (self._failures and open_faults < self._open_faults):
             self._failures = read_failures(ledger, now, self._cluster, embedded=self.context.event_factory.embedded)
         self._last_seq = last_seq
+        self._open_faults = open_faults
         self._forget(since)
         return new_events
 

@@ -138,6 +138,9 @@ class Asked(Value):
         namespaces = namespaces_of(intent) | {group_as_target(caller).scope for caller in calling}
         if {target.kind for target in self.targets} == {"service"} and scopes & namespaces:
             return True  # the ledger does not record which pods are behind a Service
+        knows_nodes = any(name.startswith("node ") for name in reach.involved)
+        if knows_nodes and {target.kind for target in self.targets} == {"node"}:
+            return False
         return not self.namespace and not self.groups and data.target_kind not in ("pod", "node")
 
 
@@ -176,6 +179,11 @@ class PastFault(Value):
     def is_held(self) -> bool:
         """False for a momentary fault, which has no ``until`` only because its workload has not recovered."""
         return IntentData.of(self.intent).is_held
+
+    @property
+    def is_test(self) -> bool:
+        """True for a test pod, which is not among its workload's replicas."""
+        return IntentData.of(self.intent).is_test
 
     def distance(self, moment: datetime) -> timedelta:
         """Return the time between ``moment`` and the fault's active period; zero if the fault was active then."""
@@ -376,11 +384,11 @@ def was_planned_for(intent: AuditEvent, moment: datetime) -> bool:
 
 
 def _end_of(fault: FaultRecord, *, by_watchdog: bool) -> datetime | None:
-    """Return when a fault's impact ended, including the wait for recovery; None while the fault is active."""
-    known = [event.at for event in (fault.end, fault.judged, fault.harm) if event] if fault.end else []
+    """Return when a fault was reverted or, if it was momentary, when its workload recovered; None until then."""
+    ended = fault.end.at if fault.end else None
     if by_watchdog:  # only the next agent records this revert in the ledger, so its event is late
-        return min([fault.deadline, *known])
-    return max(known, default=None)
+        return min(fault.deadline, ended or fault.deadline)
+    return ended
 
 
 def has_lasting_harm(fault: FaultRecord, events: Sequence[AuditEvent]) -> bool:

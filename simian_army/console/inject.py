@@ -14,7 +14,7 @@ from simian_army.agent.retest import check_operators_retest, open_failures
 from simian_army.app.cluster import KUBERNETES
 from simian_army.console.model import MAY_NOT_START, Answer, Confirmation, Console, Visit
 from simian_army.console.monkeys import RunButton, read_hold, read_target
-from simian_army.console.runs import NAMED_FAULTS, RunReader
+from simian_army.console.runs import NAMED_FAULTS
 from simian_army.core.events.payloads.results import OutcomeData
 from simian_army.core.fault_options import FaultOptions
 from simian_army.core.model.entities import Json
@@ -48,22 +48,12 @@ class OfferedFault(Value):
     command: str = ""
 
 
-class Injection(Value):
-    """A run that was started on a workload's page."""
-
-    run: str
-    state: Answer
-
-
-def latest_injection(button: RunButton, workload: str, read: RunReader) -> Injection | None:
-    """Return the latest run that this console started for a workload, if there is one."""
+def unrecorded_state(button: RunButton, workload: str) -> Answer | None:
+    """Return the state of a run that this console started, if the ledger cannot show it: its start, or an error."""
     started = button.latest.get(workload)
-    if started is None:
-        return None
-    if not started.id or (started.is_over and started.ended.exception()):
-        return Injection(started.id, started.state)
-    (run,) = read([started.id])  # an analysis or an approval may have changed it since
-    return Injection(run.id, run.state)
+    if started and (not started.id or (started.is_over and started.ended.exception())):
+        return started.state
+    return None
 
 
 def offered_faults(console: Console, platform: str, workload: str) -> Mapping[str, OfferedFault]:
@@ -109,7 +99,8 @@ def preview(visit: Visit) -> Answer:
         return Answer("Denied:", f"{what}.", "skipped", lines)
 
     # The button repeats the previewed values, so that later edits to the form cannot change what it confirms.
-    values = {name: value for name, value in visit.values.items() if name != "name"}
+    values = {name: value for name, value in visit.values.items() if name not in ("name", "reason")}
+    values["waiver-reason"] = visit.reason  # the confirmation adds whatever is in the header by then
     fault = checked.fault
     facts = list[str]()
     if not request.retest:  # a workload's name would let the run choose another of its pods

@@ -116,8 +116,9 @@ class Visit(Value):
 
     @property
     def reason(self) -> str:
-        """The reason in the pressed button's own form, or else the one in the page's header."""
-        return one_line(self.values.get("waiver-reason", ""), LONGEST_REASON) or self.values.get("reason", "")
+        """The reasons in the pressed button's own form and in the page's header, so that neither is lost."""
+        reasons = (self.values.get(name, "").strip() for name in ("waiver-reason", "reason"))
+        return one_line("; ".join(dict.fromkeys(filter(None, reasons))), LONGEST_REASON)
 
     def read_run(self) -> str:
         """Return the ID of the run that the button is for, or raise ``UsageError``."""
@@ -196,7 +197,7 @@ class View(Value):
 
     ``read`` is called in a worker thread with the URL's query parameters, and returns the variables for ``template``.
     It may raise ``SimianError``. If ``is_live`` is True, ``read`` is called every second while the page is open, and
-    the page updates in place.
+    the page updates in place. ``on_open`` is called before the first of those reads.
     """
 
     path: str
@@ -206,3 +207,4 @@ class View(Value):
     is_live: bool = False
     actions: Sequence[Action] = ()
     in_navigation: bool = True
+    on_open: Callable[[], None] = lambda: None

@@ -18,6 +18,7 @@ from simian_army.config.monkey_section import MonkeySection
 from simian_army.config.plugin_checks import fault_names
 from simian_army.console.model import Action, Answer, Console, View, Visit
 from simian_army.console.runs import faults_of, state_of
+from simian_army.core.events.approvals import pending_approvals
 from simian_army.core.events.event import Phase, target_name
 from simian_army.core.events.payloads.faults import IntentData
 from simian_army.core.events.payloads.findings import FindingData
@@ -77,7 +78,8 @@ class StoredRun(Value):
 class MonkeyCard(Value):
     """A monkey as the page shows it.
 
-    ``hold`` is None if the monkey's faults have no duration. ``held`` has the runs whose faults are still active.
+    ``hold`` is None if the monkey's faults have no duration. ``held`` has the runs whose faults are still active,
+    and ``pending`` those that await approval.
     """
 
     section: MonkeySection
@@ -87,6 +89,7 @@ class MonkeyCard(Value):
     next_run: datetime | None
     latest: StartedRun | StoredRun | None
     held: Sequence[str]
+    pending: Sequence[str]
 
 
 class RunButton(Struct):
@@ -124,7 +127,7 @@ class RunButton(Struct):
             if self.console.stopping.is_set():
                 raise Refused("the console is shutting down, so nothing was started")
             if name in self.latest and not self.latest[name].ended.done():
-                return Answer("Already running:", f"{title}.", "skipped")
+                return self._refuse_second(self.latest[name].id, title)
             ended = in_background(run)
             self.latest[name] = StartedRun(begun, ended)
 
@@ -138,6 +141,14 @@ class RunButton(Struct):
         if record.pending:
             return _result_of(self.console.views().of(list(self.console.context.ledger.query(run=record.run))))
         return _result_of(ended.result())
+
+    def _refuse_second(self, run: str, title: str) -> Answer:
+        context = self.console.context
+        if any(each.run.id == run for each in pending_approvals(context.ledger, context.clock.now())):
+            return Answer(
+                "Not started:", f"run {run} is still awaiting approval; approve or reject it first.", "skipped"
+            )
+        return Answer("Already running:", f"{title}.", "skipped")
 
     def wait_for_runs(self) -> None:
         """Wait until the runs have noticed that the console is stopping, and those in this process are reverted."""
@@ -159,6 +170,7 @@ def _read(button: RunButton, _query: Mapping[str, str]) -> Mapping[str, object]:
     settings = context.loaded.settings
     upcoming = next_runs(context)
     held = [intent for intent, _ in context.ledger.open_faults() if IntentData.of(intent).is_held]
+    pending = [each.run for each in pending_approvals(context.ledger, context.clock.now())]
     cards = [
         MonkeyCard(
             section=section,
@@ -168,6 +180,7 @@ def _read(button: RunButton, _query: Mapping[str, str]) -> Mapping[str, object]:
             next_run=upcoming.get(section.name),
             latest=_latest_run(button.console, section.name, button.latest.get(section.name)),
             held=list(dict.fromkeys(intent.run for intent in held if intent.entry == section.name)),
+            pending=list(dict.fromkeys(run.id for run in pending if run.entry == section.name)),
         )
         for section in settings.monkeys
     ]

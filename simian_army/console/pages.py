@@ -41,6 +41,7 @@ class Pages(Value):
 
     def page(self, view: View, query: Mapping[str, str]) -> str:
         """Render a view inside the console's layout, as a complete HTML page."""
+        view.on_open()
         return self._layout(view.title, view=view, content=self.content(view, query), answer=None, is_locked=False)
 
     def report(self, title: str, content: str) -> str:

@@ -47,17 +47,24 @@ def describe_ending(event: AuditEvent) -> str:
     return f"{what}: {word} ({data.inconclusive.text or detail_of(event)})."
 
 
+def stop_without_ledger(visit: Visit, runs: Sequence[str], of: str, error: LedgerError) -> Answer:
+    """Revert the faults of these runs, which belong to ``of``, although the ledger cannot record that."""
+    reverts = [in_background(partial(_revert_without_ledger, visit, run, error)) for run in runs]
+    return _answer([_result_of(revert.result) for revert in reverts], of)
+
+
 class _Left(Value):
     """The result of a revert.
 
     ``held`` counts the faults that are still active, ``doubts`` lists the reasons why more faults may be active, and
-    ``ended`` has a line of text for each fault that ended.
+    ``ended`` has a line of text for each fault that ended, and ``rejected`` for each that was awaiting approval.
     """
 
     held: int = 0
     doubts: Sequence[str] = ()
     ended: Sequence[str] = ()
     notes: Sequence[str] = ()
+    rejected: Sequence[str] = ()
 
 
 def _stop_run(visit: Visit) -> Answer:
@@ -155,17 +162,21 @@ def _revert(visit: Visit, run: str, halt: int = 0) -> _Left:
         given_up = sum(EndData.of(event).is_forced for event in ends)
         notes = list(map(also_reverted, found.others))
         rejections = [f"{target_name(denial)}: rejected before its injection." for denial in found.rejected]
-        return _Left(found.held + given_up, found.doubts, [*map(describe_ending, ends), *rejections], notes)
+        return _Left(found.held + given_up, found.doubts, list(map(describe_ending, ends)), notes, rejections)
     except LedgerError as error:
-        done = list[RevertedFault]()
-        loaded = visit.console.context.loaded
-        rest = revert_without_ledger(loaded, run, reverted_by(visit.actor, reason), done.append)
-        ended = [f"{each.orphan.fault.target}: reverted. Evidence: {each.proof.detail}" for each in done]
-        note = (
-            f"The ledger is unavailable ({error}), so the console used watchdog records, annotations and tags to find "
-            "active faults."
-        )
-        return _Left(len(rest.left), rest.doubts, ended, [note, *rest.unwritten])
+        return _revert_without_ledger(visit, run, error)
+
+
+def _revert_without_ledger(visit: Visit, run: str, error: LedgerError) -> _Left:
+    done = list[RevertedFault]()
+    why = reverted_by(visit.actor, visit.values.get("reason", ""))
+    rest = revert_without_ledger(visit.console.context.loaded, run, why, done.append)
+    ended = [f"{each.orphan.fault.target}: reverted. Evidence: {each.proof.detail}" for each in done]
+    note = (
+        f"The ledger is unavailable ({error}), so the console used watchdog records, annotations and tags to find "
+        "active faults."
+    )
+    return _Left(len(rest.left), rest.doubts, ended, [note, *rest.unwritten])
 
 
 def _result_of(revert: Callable[[], _Left]) -> _Left:
@@ -188,18 +199,21 @@ def _answer(results: Sequence[_Left], of: str) -> Answer:
     ended = [line for each in results for line in each.ended]
     more = [f"and {len(ended) - MOST_LINES} more"] if len(ended) > MOST_LINES else []
     lines = [*(f"Unconfirmed: {doubt}" for doubt in doubts), *ended[:MOST_LINES], *more]
-    lines += [note for each in results for note in each.notes]
+    rejected = [line for each in results for line in each.rejected]
+    lines += [*rejected[:MOST_LINES], *dict.fromkeys(note for each in results for note in each.notes)]
     if held:
         return Answer("Not reverted yet:", f"{counted(held, 'fault')} in {of}.", "failed", lines)
     if doubts:
         return Answer("Unknown:", f"cannot confirm that all faults in {of} were reverted.", "inconclusive", lines)
+    if rejected and not ended:
+        return Answer("Rejected:", f"{of}. No fault was injected.", lines=lines)
     if not ended:
         return Answer("Nothing to revert.", f"No faults were active in {of}.", lines=lines)
     return Answer("Stopped", f"{counted(len(ended), 'fault')} in {of}.", lines=lines)
 
 
 def _resume(visit: Visit) -> Answer:
-    reason = visit.values.get("reason", "").strip()
+    reason = visit.reason
     context = visit.context
     if not reason:
         raise UsageError("enter a reason for lifting the halt; it is recorded in the ledger")

@@ -64,6 +64,8 @@ PRINTED_TIME = re.compile(
 )
 """Every ``TimeForm`` with a time of day. Some zones have a number, such as ``+04``, instead of an abbreviation."""
 
+SERVICE_NAME = re.compile(r"(?:service|svc)[ /](?:(?P<namespace>[a-z0-9-]+)/)?(?P<name>[a-z0-9-]+)")
+
 TURN = 30.0
 """How long a search waits for the previous one to finish, in seconds.
 
@@ -206,10 +208,16 @@ def _verdict(
     doubts: Sequence[str],
 ) -> Answer:
     at = format_time(moment, TimeForm.WEEKDAY_SECOND, zone=moment.tzinfo)
-    if found := next((fault for fault in affecting if fault.is_certain), None):
+    certain = sorted((fault for fault in affecting if fault.is_certain), key=lambda fault: fault.is_test)
+    if found := next(iter(certain), None):
         distance = found.distance(moment)
         side = "after" if found.intent.at > moment else "before"
         when = f"{span(distance)} {side} {at}" if distance >= timedelta(seconds=1) else f"at {at}"
+        if found.is_test:
+            text = (
+                f"A test pod of {label} ran {when}. It got no traffic, but may have used the workload's dependencies."
+            )
+            return Answer("Only a test.", text, "inconclusive", doubts)
         how = " The fault was on a dependency that it calls." if found.way == AS_CALLER else ""
         return Answer("Yes.", f"{found.what} affected {label}, {when}.{how}", "failed")
     if rollbacks:
@@ -252,7 +260,7 @@ def _look(console: Console, name: str, in_ledger: Sequence[Target], recent: Sequ
     try:
         with console.fleet() as fleet:
             report = why.why_report(fleet.engine_context, fleet.monkeys, schedule_fixes(fleet.context), name)
-            live = [*report.all_targets, *_pods(fleet, report, recent)]
+            live = [*report.all_targets, *_pods(fleet, report, recent), *_services(fleet, name)]
             asked = identify(name, [*live, *in_ledger])
             callers = find_current_callers(fleet.engine_context.find_callers, recent, live)
             return Prospect(asked, _answers(report, asked, live), callers=callers)
@@ -291,6 +299,17 @@ def _pods(fleet: Fleet, report: why.WhyReport, recent: Sequence[AuditEvent]) -> 
     scopes = tuple(sorted({report.namespace, *affected})) if report.namespace else ("*",)
     with suppress(PlatformError):  # the agent may lack permission; the name must then be in the ledger
         return list(platform.find(Selector("pod", scopes)))
+    return ()
+
+
+def _services(fleet: Fleet, name: str) -> Sequence[Target]:
+    """Return the Service that a name such as ``service shop/web`` asks for, even if no monkey targets Services."""
+    named = SERVICE_NAME.fullmatch(name.lower())
+    platform = fleet.platforms.get(KUBERNETES)
+    if named is None or platform is None:
+        return ()
+    with suppress(PlatformError):  # as in `_pods`
+        return list(platform.find(Selector("service", (named["namespace"] or "*",), names=(named["name"],))))
     return ()
 
 

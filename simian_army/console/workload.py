@@ -6,10 +6,12 @@ analysing and retesting a failed one.
 
 from __future__ import annotations
 
+import json
 import threading
 from collections.abc import Callable, Iterator, Mapping, Sequence
-from datetime import datetime
+from datetime import datetime, timedelta
 from functools import lru_cache, partial
+from itertools import islice
 
 from simian_army.actions.analyse import blocking_faults, find_target, record_analysis
 from simian_army.actions.report import events_of
@@ -22,8 +24,8 @@ from simian_army.console.coverage import CoverageSource
 from simian_army.console.model import Action, Answer, Console, View, Visit
 from simian_army.console.monkeys import RunButton, read_target
 from simian_army.console.resilience.button import ResilienceButton
-from simian_army.console.resilience.workload_tests import Plots, is_from_test, latest_tests, read_plots, retests_of
-from simian_army.console.runs import RunReader, cached_reader
+from simian_army.console.resilience.workload_tests import ReadPlots, latest_tests, read_plots, retests_of
+from simian_army.console.workload_headline import headline_of
 from simian_army.console.workload_state import WorkloadViews
 from simian_army.core.events.analyses import is_analysed, is_analysis
 from simian_army.core.events.event import AuditEvent, Phase
@@ -44,7 +46,8 @@ from simian_army.features.summaries.texts import code_text
 from simian_army.features.summaries.workloads import workload_of
 from simian_army.report import coverage as text
 from simian_army.report.findings.recorded import is_settled, problems_in
-from simian_army.report.model import STATUS_OF_KIND
+from simian_army.report.model import STATUS_OF_KIND, PeriodFailure
+from simian_army.report.period_failures import Closure, read_fixed
 from simian_army.report.runs import read_section
 from simian_army.report.web_page import Figure, time_line_of
 from simian_army.results.explain.retest_status import ignored_notes
@@ -52,6 +55,8 @@ from simian_army.results.fleet.coverage import TESTED, TESTS, Cell, WorkloadCove
 from simian_army.results.fleet.workload_faults import WorkloadFault, reached_workloads
 from simian_army.results.fleet.workload_view import WorkloadView, describe_fault, describe_target
 from simian_army.results.resilience import self_reports
+from simian_army.results.runs.closures import closed_by
+from simian_army.results.runs.pending_runs import pending_runs
 from simian_army.results.runs.view import view_ended_run
 
 LONGEST_ANSWER = 300
@@ -61,6 +66,10 @@ All fields together must fit into one request body.
 """
 
 CACHED_PLOTS = 32
+
+MOST_FIXED = 5
+FIXED_WITHIN = timedelta(days=90)
+"""The page lists at most ``MOST_FIXED`` failures that were closed within this time. The history has all runs."""
 
 VIEW_HELPERS = {
     "describe_fault": describe_fault,
@@ -135,12 +144,12 @@ def workload_view(console: Console, source: CoverageSource) -> View:
     console.closing.callback(button.stop_all)
     injector = RunButton(console)
     console.closing.callback(injector.wait_for_runs)
-    runs = cached_reader(console, CACHED_PLOTS)
+    fixed = lru_cache(CACHED_PLOTS)(partial(_read_fixed, console.context))
     findings = WorkloadFindings(console.context)
     views = WorkloadViews(console)
     console.closing.callback(views.close)
     read = partial(
-        _read, button, source, plot, test_plots, findings=findings, read=runs, injector=injector, views=views
+        _read, button, source, plot, test_plots, findings=findings, fixed=fixed, injector=injector, views=views
     )
     actions = (
         Action("/test", button.press, "test"),
@@ -148,18 +157,19 @@ def workload_view(console: Console, source: CoverageSource) -> View:
         Action("/inject/preview", inject.preview, "inject"),
         Action("/inject", partial(inject.confirm, injector), "inject"),
     )
-    return View("/workload", "Workload", "workload.html", read, is_live=True, actions=actions, in_navigation=False)
+    view = View("/workload", "Workload", "workload.html", read, is_live=True, actions=actions, in_navigation=False)
+    return replace(view, on_open=views.expire)
 
 
 def _read(  # noqa: PLR0913 - each part of the page has its own cache
     button: ResilienceButton,
     source: CoverageSource,
     plot: Callable[[str, str], Figure | None],
-    test_plots: Plots,
+    test_plots: ReadPlots,
     query: Mapping[str, str],
     *,
     findings: WorkloadFindings,
-    read: RunReader,
+    fixed: Callable[[str, int], Sequence[PeriodFailure]],
     injector: RunButton,
     views: WorkloadViews,
 ) -> Mapping[str, object]:
@@ -175,32 +185,53 @@ def _read(  # noqa: PLR0913 - each part of the page has its own cache
     if workload is None:  # the ledger still shows its faults, which can be stopped
         is_full_name = wanted.isprintable() and workload_of(wanted) is not None
         view = views.get(wanted, KUBERNETES, around) if gaps and is_full_name else None
-        return {**VIEW_HELPERS, "workload": None, "view": view, "gaps": gaps}
+        return {**VIEW_HELPERS, "workload": None, "view": view, "gaps": gaps, "pending_runs": {}}
 
     view = views.get(workload.id, workload.platform, around)
+    ledger = console.context.ledger
+    now = console.context.clock.now()
+    unrecovered = (attempt for attempt in ledger.attempts(now) if attempt.is_unrecovered)
+    is_unrecovered = any(workload.id in (attempt.group, *attempt.groups) for attempt in unrecovered)
     return {
         **HELPERS,
         **inject.HELPERS,
         **VIEW_HELPERS,
         "workload": workload,
         "view": view,
-        "latest": latest_tests(workload, test_plots, console.context.clock.now().date()),
+        "latest": latest_tests(workload, test_plots, now.date()),
         "retests_of": partial(retests_of, console.context, workload),
-        "failed_faults": [each for each in workload.weaknesses if not is_from_test(each)],
+        "headline": headline_of(workload, view, is_unrecovered=is_unrecovered),
+        "fixed": fixed(workload.id, ledger.last_seq(Phase.JUDGED)),
+        "pending_runs": {run.id: run for run in (pending_runs(ledger, now) if view.pending else ())},
         "results": list(_results(workload, view, plot)),
         "conformity": findings.of(workload),
         "has_agent": around.leader and not (around.leader.config and around.leader.config.by_command),
         "faults": inject.offered_faults(console, workload.platform, workload.id),
-        "injection": inject.latest_injection(injector, workload.id, read),
+        "injection": inject.unrecorded_state(injector, workload.id),
         "is_testable": any(test in workload.cells for test in TESTS),
         "test_refusal": console.refusal_of("test"),
         "is_testing": button.is_running(workload.id),
         "test_state": button.state(workload.id),
+        "test_names": TESTS,
         "levels": LEVELS,
         "longest_answer": LONGEST_ANSWER,
         "text": text,
         "self_reports": self_reports,
     }
+
+
+def _read_fixed(context: Context, workload: str, _version: int) -> list[PeriodFailure]:
+    """Return the workload's failures that a retest has closed, the latest first."""
+    ledger = context.ledger
+    since = context.clock.now() - FIXED_WITHIN
+    outcomes = ledger.read({"phase": Phase.JUDGED}, since=since, json=json.dumps(workload), newest_first=True)
+    closures = (
+        Closure(name, run, judged.run, judged.at)
+        for judged in outcomes
+        for run, name in closed_by(ledger, judged)
+        if name == workload
+    )
+    return list(read_fixed(ledger, {}, list(islice(closures, MOST_FIXED))))
 
 
 def _results(

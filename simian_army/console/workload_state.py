@@ -12,7 +12,6 @@ from simian_army.app.cached_read import CachedRead
 from simian_army.app.retests import read_retest_statuses
 from simian_army.app.workload_history import WorkloadHistory
 from simian_army.app.workload_views import screen_workload, with_halts
-from simian_army.console.coverage import MAX_AGE
 from simian_army.console.model import Console
 from simian_army.core.events.event import Phase
 from simian_army.core.util.values import Value, replace
@@ -23,6 +22,9 @@ from simian_army.results.runs.failures import FAILURE_PHASES
 
 PATIENCE = 1.0
 """Seconds to wait for each source. The page has a button that stops faults, so it must be quick."""
+
+MAX_AGE = 10.0
+"""Seconds after which an open page reads its workload's labels again. Opening or reloading it always does."""
 
 CACHED = 32
 """How many workloads' sources are kept."""
@@ -41,6 +43,11 @@ class WorkloadViews(Struct):
     console: Console
     _sources: dict[tuple[str, str], _Sources] = field(default_factory=dict)
     _lock: threading.Lock = field(default_factory=threading.Lock)
+    _opened: int = 0
+
+    def expire(self) -> None:
+        """Make the next ``get`` read the platform afresh."""
+        self._opened += 1
 
     def get(self, workload: str, platform: str, around: FleetState) -> WorkloadView:
         """Return a workload's view, which names whatever could not be read in time."""
@@ -52,7 +59,8 @@ class WorkloadViews(Struct):
 
         ledger = self.console.context.ledger
         sources.ledger.refresh(0.0)
-        sources.platform.refresh(MAX_AGE, [ledger.last_seq(phase) for phase in (*FAILURE_PHASES, Phase.INTENDED)])
+        rows = [ledger.last_seq(phase) for phase in (*FAILURE_PHASES, Phase.INTENDED)]
+        sources.platform.refresh(MAX_AGE, (rows, self._opened))
         records, error = sources.ledger.get(PATIENCE)
         records = with_halts(records or FleetRecords(unread=[_unread("the ledger", error)]), around.halts)
         if around.halts_error:

@@ -16,8 +16,9 @@ from msgspec import Struct, field
 from simian_army.agent.game_day_steps import GameDayPlan
 from simian_army.config.gameday import load_gameday
 from simian_army.console.model import Answer, Console, Visit
+from simian_army.console.stopping import stop_without_ledger
 from simian_army.core.events.event import Phase
-from simian_army.core.util.errors import Refused, SimianError, UsageError
+from simian_army.core.util.errors import LedgerError, Refused, SimianError, UsageError
 from simian_army.core.util.text import quoted, whole_number
 from simian_army.core.util.threads import in_background
 from simian_army.core.util.values import Value, replace
@@ -27,7 +28,15 @@ from simian_army.features.gameday.leader import DayOptions
 from simian_army.features.gameday.log import AlreadyLed, GameDayLog
 from simian_army.features.gameday.start import lead_day
 from simian_army.results.base.result import Result
-from simian_army.results.runs.game_day_progress import ORDERS, PAUSE, STOP, GameDayProgress, order_text, read_progress
+from simian_army.results.runs.game_day_progress import (
+    ORDERS,
+    PAUSE,
+    STOP,
+    GameDayProgress,
+    order_text,
+    read_progress,
+    replay_day,
+)
 
 ALWAYS_ALLOWED = (PAUSE, STOP)
 """The game day commands that users may send even if the `console.start` setting forbids starting faults."""
@@ -102,6 +111,14 @@ class Starter(Struct):
         thread = self._led.get(day)
         return str(thread.exception() or "") if thread and thread.done() else ""
 
+    def stop(self, day: str) -> bool:
+        """Stop a game day as Ctrl-C would, and return True, if this console is running it."""
+        with self._lock:
+            stop = self._stops.get(self._led[day]) if self.leads(day) else None
+        if stop:
+            stop.set()
+        return stop is not None
+
     def stop_all(self) -> None:
         """Stop all game days started from this console, as Ctrl-C would, and wait for their faults to be reverted."""
         with self._lock:
@@ -135,7 +152,7 @@ class Starter(Struct):
         return begun.result()
 
 
-def order(visit: Visit) -> Answer:
+def order(starter: Starter, visit: Visit) -> Answer:
     """Send a command, such as pause or stop, to a running game day by writing the command to the ledger.
 
     Raises:
@@ -151,12 +168,37 @@ def order(visit: Visit) -> Answer:
     log = GameDayLog(context.ledger, context.event_factory)
     try:
         given = give_order(log, context.day_locks, _day(visit).id, request)
+    except LedgerError as error:
+        if name != STOP:
+            raise
+        return _stop_unrecorded(starter, visit, error)
     except Refused:
         orders = _day(visit).orders
         if orders and orders[-1].order == name and orders[-1].row > request.seen:
             return Answer.already_done(f"{order_text(orders[-1])}.")
         raise
     return Answer("Recorded:", f"{order_text(given)}.")
+
+
+def _stop_unrecorded(starter: Starter, visit: Visit, error: LedgerError) -> Answer:
+    """Revert a game day's faults, because a revert never waits for the ledger that could not record the command."""
+    day = visit.values.get("day", "")
+    is_stopped = starter.stop(day)
+    ledger = visit.context.ledger
+    try:
+        steps = replay_day(ledger, list(ledger.query(run=day, phase=Phase.GAMEDAY))).steps.values()
+        runs = {run for step in steps for attempt in step.tries for run in attempt.runs}
+        runs &= {intent.run for intent, _ in ledger.open_faults()}
+    except LedgerError as unreadable:
+        text = f"the ledger cannot be read ({unreadable}), so this game day's faults are unknown. Use Stop everything."
+        return Answer("Unknown:", text, "inconclusive")
+
+    answer = stop_without_ledger(visit, sorted(runs), f"game day {day}", error)
+    if is_stopped:
+        return answer
+    warning = "The command was not recorded, so the game day may continue. Stop it again once the ledger is available."
+    status = "inconclusive" if answer.status == "passed" else answer.status
+    return replace(answer, status=status, lines=[warning, *answer.lines])
 
 
 def _day(visit: Visit) -> GameDayProgress:

@@ -9,6 +9,7 @@ from simian_army.actions.open_days import how_to_resume
 from simian_army.console.game_day.shown_day import ShownDay
 from simian_army.core.events.event import Phase
 from simian_army.core.events.payloads.game_days import NoteData
+from simian_army.core.util.printed_commands import simian
 from simian_army.core.util.values import Value, replace
 from simian_army.features.gameday.control import ending_step, state_text
 from simian_army.report.model import STATUS_OF_KIND
@@ -48,10 +49,11 @@ def headline_of(shown: ShownDay) -> Headline:
     """Return a headline with the game day's current activity or its result."""
     day = shown.progress
     if day.result:
-        return result_headline(day.verdict)
+        headline = result_headline(day.verdict)
+        return replace(headline, text=headline.text + _still_active(shown))
     if not shown.is_live:
         text = f"The process that ran this game day has exited, so no more steps will start{how_to_resume(day)}."
-        return Headline("inconclusive", "Interrupted", text)
+        return Headline("inconclusive", "Interrupted", text + _still_active(shown))
     if day.stopped or ending_step(day):
         why = f"Stopped by {day.stopped.by}." if day.stopped else sentence(state_text(day))
         faults = (fault for view in shown.steps.values() for fault in view.record.injected)
@@ -83,6 +85,17 @@ def activity(shown: ShownDay, step: StepProgress) -> str:
     for name, command in record.pending.values():
         return f"The fault on {name} is waiting for approval. To approve it, run `{command}`"
     return "The step's result is not known yet." if record.injected else "No fault has been injected yet."
+
+
+def _still_active(shown: ShownDay) -> str:
+    """Return a sentence for each fault that outlives its game day, with the command that reverts only that run."""
+    sentences = [
+        f" The {fault.kind} fault on {fault.name} is still active; to revert it, run `{simian('revert {}', record.run)}`."
+        for record in (view.record for view in shown.steps.values())
+        for fault in record.injected
+        if fault.is_held and not fault.end
+    ]
+    return "".join(sentences)
 
 
 def _waiting(shown: ShownDay, wait: Waiting) -> Headline:

@@ -58,7 +58,10 @@ def game_day_view(console: Console) -> View:
     """Create the game day view. Game days that are started from it stop when the console exits."""
     starter = Starter(console)
     console.closing.callback(starter.stop_all)
-    actions = Action(f"{PATH}/start", starter.start, "gameday"), Action(f"{PATH}/order", order, "day", starts=False)
+    actions = (
+        Action(f"{PATH}/start", starter.start, "gameday"),
+        Action(f"{PATH}/order", partial(order, starter), "day", starts=False),
+    )
     return View(PATH, "Game day", "game_day.html", partial(_read, starter), is_live=True, actions=actions)
 
 

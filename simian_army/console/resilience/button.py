@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import threading
 from concurrent.futures import FIRST_COMPLETED, Future, wait
+from datetime import datetime
 from typing import Any
 
 from msgspec import Struct, field
@@ -12,6 +13,7 @@ from simian_army.console.model import Answer, Console, Visit
 from simian_army.core.util.errors import Refused, UsageError
 from simian_army.core.util.text import quoted
 from simian_army.core.util.threads import in_background
+from simian_army.core.util.times import format_time
 from simian_army.features.resilience.actions.publish import publish_summary
 from simian_army.features.resilience.actions.workload import WorkloadTest
 from simian_army.results.base.result import Result
@@ -25,6 +27,7 @@ PATIENCE = 10.0
 class _StartedTest(Struct):
     """A test that this console started. ``activity`` describes what the test is doing now."""
 
+    began: datetime
     thread: Future[Result] | None = None
     activity: str = "creating the test pod"
     notes: tuple[str, ...] = ()
@@ -58,7 +61,7 @@ class ResilienceButton(Struct):
             SimianError: the ID does not name a workload, or the console is shutting down.
         """
         group = visit.values.get("id", "")
-        test = _StartedTest()
+        test = _StartedTest(self.console.context.clock.now())
         if group.count("/") != 2 or not group.isprintable():
             raise UsageError(f"{quoted(group)} is not a valid workload ID; expected NAMESPACE/KIND/NAME")
         namespace, kind, name = group.split("/")
@@ -82,8 +85,10 @@ class ResilienceButton(Struct):
 
         either: list[Future[Any]] = [test.allowed, test.thread]
         wait(either, PATIENCE, FIRST_COMPLETED)
-        if not test.is_running and (result := self.state(group)):
-            return result
+        if test.thread.done() and (error := test.thread.exception()):
+            return Answer("Not tested.", str(error), "inconclusive")
+        if test.thread.done():
+            return Answer.of(test.thread.result(), test.notes)
         word = "Started:" if test.allowed.done() else "Starting:"
         return Answer(word, f"the test of {namespace}/{name}. The test stops if this console exits.")
 
@@ -92,9 +97,9 @@ class ResilienceButton(Struct):
         return group in self._tests and self._tests[group].is_running
 
     def state(self, group: str) -> Answer | None:
-        """Return the progress or result of a workload's latest test.
+        """Return what the ledger lacks about a workload's latest test: its progress, or why it has no result.
 
-        Return None if this console has not started a test for the workload.
+        A stored result is left to the workload's page, which knows whether it still holds.
         """
         test = self._tests.get(group)
         if test is None or test.thread is None:
@@ -103,7 +108,12 @@ class ResilienceButton(Struct):
             return Answer("Testing:", f"{test.activity} …", "skipped")
         if error := test.thread.exception():
             return Answer("Not tested.", str(error), "inconclusive")
-        return Answer.of(test.thread.result(), test.notes)
+        result = test.thread.result()
+        if result.kind in ("passed", "failed"):
+            return Answer("Finished.", "The checks below have the results.", "skipped", test.notes)
+        return Answer(
+            f"{result.label.capitalize()} at {format_time(test.began)}.", result.reason, "skipped", test.notes
+        )
 
     def stop_all(self) -> None:
         """Stop the tests, and wait until their pods are deleted."""

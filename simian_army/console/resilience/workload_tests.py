@@ -1,13 +1,10 @@
 """Combine a workload's latest resilience tests, which may come from several runs, into the content of one report."""
 
-from __future__ import annotations
-
-from collections.abc import Callable, Mapping
+from collections.abc import Callable, Container, Mapping
 from datetime import date
 
 from simian_army.app.context import Context
-from simian_army.core.model.resilience.model import ResilienceReport, ResilienceTest, Weakness
-from simian_army.core.model.resilience.request_plots import Plot
+from simian_army.core.model.resilience.model import ResilienceReport, Weakness
 from simian_army.core.util.values import Value, replace
 from simian_army.features.resilience.actions.retests import Retest, plan_retests, with_used_dependencies
 from simian_army.features.resilience.actions.workload import patch_yaml
@@ -25,7 +22,8 @@ from simian_army.results.fleet.coverage import TESTS, WorkloadCoverage
 from simian_army.results.resilience.history import PastTest
 from simian_army.results.runs.view import view_ended_run
 
-type Plots = Callable[[str, str], tuple[Plot, ...]]
+type ReadPlots = Callable[[str, str], ResilienceReport]
+"""``read_plots`` without its context. The page caches it, because a finished run's plots never change."""
 
 
 class LatestTests(Value):
@@ -39,59 +37,60 @@ class LatestTests(Value):
     weaknesses: Mapping[str, coverage.Weakness]
 
 
-def read_plots(context: Context, run: str, workload: str) -> tuple[Plot, ...]:
-    """Return the plots that a run stored for a workload."""
+def read_plots(context: Context, run: str, workload: str) -> ResilienceReport:
+    """Return a report that has only the plots that a run stored for a workload."""
     reports = view_ended_run(list(context.ledger.query(run=run))).record.test_reports
-    return next((report.plots for report in reports if report.workload == workload), ())
+    plots = next((report.plots for report in reports if report.workload == workload), ())
+    return ResilienceReport(workload, plots=plots)
 
 
-def latest_tests(workload: WorkloadCoverage, plots: Plots, today: date) -> LatestTests:
+def latest_tests(workload: WorkloadCoverage, plots: ReadPlots, today: date) -> LatestTests:
     """Return what to show. The coverage row decides which weaknesses are open, and which are exempt."""
-
-    def report_of(run: str) -> ResilienceReport:
-        return ResilienceReport(workload.id, plots=plots(run, workload.id))
-
-    labels = {each.test.title: each.test.label for each in workload.tests}
     weaknesses = []
     origins = {}
-    for each in filter(is_from_test, (*workload.weaknesses, *workload.exempt_weaknesses)):
-        found = Weakness(each.name, each.evidence, each.advice, each.patch, each.exempt)
-        test = replace(_test_of(each), label=labels.get(each.test, ""))
-        weaknesses.append(show_weakness(report_of(each.run), test, found, today, patch_yaml))
-        origins[weaknesses[-1].anchor] = each
-    past = sorted(workload.tests, key=lambda each: (TESTS.index(each.test.name), each.test.dependency))
-    shown = [_as_of_today(show_test(report_of(each.run), each.test), each, workload, origins) for each in past]
-    results = Results(shown, [each.test.facts for each in past if each.test.facts], without_repeats(weaknesses))
-    return LatestTests(results, {each.test.title: each for each in past}, origins)
+    for origin in (*workload.weaknesses, *workload.exempt_weaknesses):
+        if origin.found_by is None:  # a failed fault
+            continue
+        weakness = Weakness(origin.name, origin.evidence, origin.advice, origin.patch, origin.exempt)
+        shown = show_weakness(plots(origin.run, workload.id), origin.found_by, weakness, today, patch_yaml)
+        weaknesses.append(shown)
+        origins[shown.anchor] = origin
+
+    past_tests = sorted(workload.tests, key=lambda past: (TESTS.index(past.test.name), past.test.dependency))
+    tests = [_show_today(workload, past, plots, origins) for past in past_tests]
+    facts = [past.test.facts for past in past_tests if past.test.facts]
+    results = Results(tests, facts, without_repeats(weaknesses))
+    return LatestTests(results, {past.test.title: past for past in past_tests}, origins)
 
 
 def retests_of(context: Context, workload: WorkloadCoverage, weakness: coverage.Weakness) -> list[Retest]:
     """Return the commands that can close a weakness. A test with the default options may be too easy for that."""
+    if weakness.found_by is None:
+        return []
     settings = context.loaded.settings.resilience.as_settings()
     options = with_used_dependencies(TestOptions(workload=workload.name), (past.test for past in workload.tests))
-    return list(plan_retests(_test_of(weakness), weakness.experiments, options, settings))
+    return list(plan_retests(weakness.found_by, weakness.experiments, options, settings))
 
 
-def is_from_test(weakness: coverage.Weakness) -> bool:
-    """Return True if a resilience test found the weakness, and False if it is a failed fault."""
-    return _test_of(weakness).name in TESTS
+def _show_today(workload: WorkloadCoverage, past: PastTest, plots: ReadPlots, unresolved: Container[str]) -> ShownTest:
+    """Show a test without the weaknesses that have been resolved since, and with its passes outdated if they are."""
+    shown = show_test(plots(past.run, workload.id), past.test)
+    is_outdated = _is_outdated(workload, past)
 
-
-def _test_of(weakness: coverage.Weakness) -> ResilienceTest:
-    name, _, dependency = weakness.test.partition(" ")
-    return ResilienceTest(name, dependency)
-
-
-def _as_of_today(
-    shown: ShownTest, past: PastTest, workload: WorkloadCoverage, unresolved: Mapping[str, object]
-) -> ShownTest:
-    cell = workload.cells.get(past.test.name)
-    is_other_revision = bool(past.revision and workload.revision) and past.revision != workload.revision
-    is_outdated = is_other_revision or bool(cell and (cell.is_outdated or cell.state == "outdated"))
-
-    def today(row: Row) -> Row:
+    rows = []
+    for row in shown.rows:
         if row.anchor and row.anchor not in unresolved:
-            return Row(row.name, "not tested", "a retest resolved the weakness, but did not run the whole test", row.id)
-        return replace(row, result="outdated") if is_outdated and row.result == "passed" else row
+            evidence = "a retest resolved the weakness, but did not run the whole test"
+            rows.append(Row(row.name, "not tested", evidence, row.id))
+        elif is_outdated and row.result == "passed":
+            rows.append(replace(row, result="outdated"))
+        else:
+            rows.append(row)
+    return replace(shown, rows=rows)
 
-    return replace(shown, rows=[today(row) for row in shown.rows])
+
+def _is_outdated(workload: WorkloadCoverage, past: PastTest) -> bool:
+    if past.revision and workload.revision and past.revision != workload.revision:
+        return True
+    cell = workload.cells.get(past.test.name)
+    return cell is not None and (cell.is_outdated or cell.state == "outdated")

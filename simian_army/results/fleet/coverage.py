@@ -15,7 +15,7 @@ from msgspec import to_builtins
 
 from simian_army.core.model.entities import Target
 from simian_army.core.model.resilience.experiments import Experiment
-from simian_army.core.model.resilience.model import VerifiedPatch
+from simian_army.core.model.resilience.model import ResilienceTest, VerifiedPatch
 from simian_army.core.model.resilience.names import DEPENDENCY, SHUTDOWN, STARTUP
 from simian_army.core.model.tested_workloads import IMAGES, REVISION, Subject
 from simian_army.core.util.text import counted
@@ -89,7 +89,8 @@ class Weakness(Value):
 
     The weakness stays open even if the result that revealed it is outdated. ``exempt`` describes the exemption that
     is in force for it, if any. ``experiments`` are those that must pass to close it, if they were recorded.
-    Only a failed fault has an ``explanation``, which JSON output omits.
+    A failed fault has an ``explanation``, and any other weakness names the resilience test that it was ``found_by``.
+    JSON output omits both.
     """
 
     name: str
@@ -102,6 +103,7 @@ class Weakness(Value):
     exempt: str = ""
     experiments: Sequence[Experiment] = ()
     explanation: Explanation | None = None
+    found_by: ResilienceTest | None = None
 
 
 class WorkloadCoverage(Value):
@@ -391,7 +393,8 @@ def weakness_of(stored: OpenWeakness) -> Weakness:
     past = stored.found
     about = weakness.id, past.test.title, weakness.evidence, past.run, past.at
     experiments = tuple(each for each in stored.unsettled if each != UNRECORDED)
-    return Weakness(*about, weakness.advice, weakness.patch, weakness.exempt, experiments)
+    test = ResilienceTest(past.test.name, past.test.dependency, label=past.test.label)
+    return Weakness(*about, weakness.advice, weakness.patch, weakness.exempt, experiments, found_by=test)
 
 
 def _weight(test: str, cell: Cell) -> State:
@@ -448,7 +451,7 @@ def _row_json(row: WorkloadCoverage) -> dict[str, Any]:
     data: dict[str, Any] = to_builtins(replace(row, tests=()))
     del data["tests"]
     for weakness in (*data["weaknesses"], *data["exempt_weaknesses"]):
-        del weakness["explanation"]
+        del weakness["explanation"], weakness["found_by"]
     return data | {"state": row.state, "qualifier": row.qualifier, "tested": row.is_tested, "measured": row.is_measured}
 
 

@@ -89,12 +89,13 @@ def parse_dependency(name: str) -> str:
     Raises:
         UsageError: the name has neither form.
     """
+    name = re.sub(r":[0-9]{1,5}$", "", name)  # the annotation may have a port, but results are kept by host
     if service := _SERVICE.fullmatch(name):
         return f"{service[2]}.{service[1]}"
     if not is_host(name):
         raise UsageError(
             f"the dependency {quoted(name)} is not valid; use NAMESPACE/SERVICE, such as shop/redis, or the name of an "
-            "external host, without a port"
+            "external host"
         )
     labels = name.split(".")
     return ".".join(labels[:2]) if labels[2:3] == ["svc"] else name
