@@ -24,12 +24,8 @@ class WorkloadHeadline(Value):
 
 def headline_of(workload: WorkloadCoverage, view: WorkloadView, *, is_unrecovered: bool) -> WorkloadHeadline:
     """Return the first state that applies. The coverage row may be a minute old, so it supplies only past results."""
-    if any(fault.until and fault.result == "failed" for fault in view.active):
-        return WorkloadHeadline("failed", "Failing", "Its fault has failed, and is still active.", to_finish_revert())
-    if view.active:
-        return WorkloadHeadline("active", "Fault active", "There is no result yet.")
-    if failing := _failing(workload, view, is_unrecovered=is_unrecovered):
-        return failing
+    if urgent := _active(view) or _failing(workload, view, is_unrecovered=is_unrecovered):
+        return urgent
 
     text = view.headline(workload.name)
     if view.state is WorkloadState.BLOCKED:
@@ -41,6 +37,12 @@ def headline_of(workload: WorkloadCoverage, view: WorkloadView, *, is_unrecovere
 
     step = Advice("To see what would measure it, run", simian("check --all")) if _lacks_measurement(workload) else None
     return WorkloadHeadline(STATUS_OF_STATE[workload.state], overall_text(workload).capitalize(), text, step)
+
+
+def _active(view: WorkloadView) -> WorkloadHeadline | None:
+    if any(fault.result == "failed" for fault in view.active):
+        return WorkloadHeadline("failed", "Failing", "Its fault has failed, and is still active.", to_finish_revert())
+    return WorkloadHeadline("active", "Fault active", "There is no result yet.") if view.active else None
 
 
 def _failing(workload: WorkloadCoverage, view: WorkloadView, *, is_unrecovered: bool) -> WorkloadHeadline | None:

@@ -188,5 +188,5 @@ def _print_failures(view: RunView, shown: Result) -> None:
     step = Advice("They get no more faults until you record each cause. For the fixes and the commands, run", details)
     cause = shown.explanation.cause if len(shown.table) > MAX_ROWS else ""
     explanation = replace(shown.explanation, cause=cause, next=(step,))
-    explanation = explanation.with_notes(outages and f"The outage continues in {outages}.")
+    explanation = explanation.with_notes(outages and f"The outage outlasted the run in {outages}.")
     print_result(replace(shown, explanation=explanation))

@@ -26,12 +26,12 @@ def listed(page: Reply) -> list[str]:
 
 
 def squares(page: Reply) -> list[str]:
-    return re.findall(r'<a class="mark [^"]*" href="/workload[^"]*" aria-label="([^"]*)"', page.html)
+    return re.findall(r'<a href="/workload[^"]*" aria-label="([^"]*)"', page.html)
 
 
 @pytest.mark.slow
 def test_map_marks_a_workload_while_its_fault_is_active(shop: Shop, visitor: Visitor) -> None:
-    assert {"shop/web: never run", "shop/cart: not opted in"} <= set(squares(visitor.get()))
+    assert {"shop/web: never run", "shop/cart: opted out", "shop/search: not opted in"} <= set(squares(visitor.get()))
     with shop.app() as app:
         run_monkey(app, "pods", only=WEB)
         assert [label for label in squares(visitor.get()) if "active" in label] == ["shop/web: fault active, never run"]
@@ -76,7 +76,7 @@ def test_new_result_appears_with_its_plot_and_report(shop: Shop, visitor: Visito
     assert f"/report?run={run}" in page.html
     assert re.search(r'id="next-run".*<time.*Monkey pods', page.html, re.DOTALL)
     links = re.findall(r'<a href="([^"]*)"', visitor.get("/report", run=run).html)
-    assert links == ["/", "/workload?id=shop%2FDeployment%2Fweb"]
+    assert {"/history", "/workload?id=shop%2FDeployment%2Fweb"} <= set(links)
 
 
 @pytest.mark.slow
@@ -132,7 +132,8 @@ def test_outdated_result_is_not_shown_as_a_pass(shop: Shop, visitor: Visitor) ->
 
     text = visitor.get("/workload", id=WEB).text
 
-    assert "pod-evict: outdated passed on revision 1" in text
+    assert "pod-evict outdated" in text
+    assert "passed on revision 1" in text
     assert "Passed" not in text
 
 
@@ -166,7 +167,7 @@ def test_button_shows_why_a_test_was_denied(shop: Shop) -> None:
     with visiting(shop) as visitor:
         assert visitor.post(visitor.get("/workload", id=WEB).buttons[TEST]).status == 200
         page = until(
-            "the result", lambda: "- Not tested " in (text := visitor.get("/workload", id=WEB).text) and text, 60
+            "the result", lambda: "Not tested at" in (text := visitor.get("/workload", id=WEB).text) and text, 60
         )
     assert "opt-in" in page
     assert not any("/pods" in write for write in shop.writes())

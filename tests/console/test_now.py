@@ -33,7 +33,7 @@ from tools.cluster.waiting import until
 from tools.command import run_simian
 
 CALM = "No active faults,"
-RED = "✗ Fault active."
+ACTIVE = "● Fault active."
 UNKNOWN = "? Unknown"
 STOP_CORDON = "Stop this"
 PROOF = "Evidence: uncordoned, mark removed; verified"
@@ -68,7 +68,7 @@ def test_ended_run_shows_the_time_of_its_result(shop: Shop, visitor: Visitor) ->
 
 
 @pytest.mark.slow
-def test_a_fault_is_red_with_who_and_until_when_and_its_button_has_the_agent_undo_it(
+def test_a_fault_is_shown_with_who_and_until_when_and_its_button_has_the_agent_undo_it(
     shop: Shop, visitor: Visitor
 ) -> None:
     with shop.app() as app, running_agent(app):
@@ -76,7 +76,7 @@ def test_a_fault_is_red_with_who_and_until_when_and_its_button_has_the_agent_und
         ((intent, _),) = app.context.ledger.open_faults()
         page = visitor.get()
         end = intent.data["deadline"][11:19]
-        assert f"{RED} node-cordon on node-a, until {end} UTC." in page.text
+        assert f"{ACTIVE} node-cordon on node-a, until {end} UTC." in page.text
         assert f"Started by {intent.actor} with monkey nodes" in page.text
         assert "Also affects: shop/Deployment/web." in page.text
 
@@ -102,12 +102,12 @@ def test_a_halt_is_the_headline(visitor, path):
 
 
 @pytest.mark.slow
-def test_an_open_fault_stays_red_during_a_halt(shop, visitor):
+def test_an_open_fault_stays_the_headline_during_a_halt(shop, visitor):
     with shop.app() as app:
         run_monkey(app, "nodes")
         (shop.folder / "simian.halt").write_text("incident 7")
         status, text = headline(visitor.get())
-    assert (status, "halted" in text.lower()) == ("failed", True)
+    assert (status, "halted" in text.lower()) == ("active", True)
 
 
 @pytest.mark.slow
@@ -191,7 +191,7 @@ def test_a_revert_that_fails_is_not_called_undone_and_waits_for_people(
             assert f"✗ Not reverted yet: 1 fault in run {run}." in visitor.post(f"/revert?run={run}").text
             until("it to be stuck", lambda: events(app, Phase.STUCK), 60, 0.05)
             page = visitor.get().text
-            assert f"{RED} node-cordon on node-a, still active after repeated revert attempts." in page
+            assert f"{ACTIVE} node-cordon on node-a, still active after repeated revert attempts." in page
             attention = page.partition("Needs attention")[2]
             assert all(words in attention for words in ("✗ Failed", "Forbidden", "simian status"))
 
@@ -254,13 +254,13 @@ def test_every_halt_is_listed(shop: Shop, visitor: Visitor) -> None:
 
 
 @pytest.mark.slow
-def test_a_fault_that_only_the_watchdog_knows_is_red(shop: Shop) -> None:
+def test_a_fault_that_only_the_watchdog_knows_is_shown(shop: Shop) -> None:
     with shop.app(watchdog=True) as app:
         run = run_monkey(app, "nodes").run.id
     shop.lose_ledger()
     with visiting(shop) as visitor:
         page = visitor.get().text
-    assert RED in page
+    assert ACTIVE in page
     assert f"Run {run} is only in the watchdog's records" in page
 
 
@@ -374,7 +374,7 @@ def test_it_looks_asks_and_stops_with_the_ledger_in_postgresql(shop: Shop, postg
     shop.configure(CORDON_NODES, more=f"ledger: {postgres.database()}")
     with shop.app() as app, running_agent(app), visiting(shop) as visitor:
         run_monkey(app, "nodes")
-        assert RED in visitor.get().text
+        assert ACTIVE in visitor.get().text
         assert "✗ Yes." in visitor.get("/was-it-us", workload="shop/web").text
         assert PROOF in visitor.post("/halt", reason="a\x00b").text
         assert CALM in visitor.get().text  # the headline shows the halt

@@ -35,7 +35,7 @@ def test_from_the_table_to_the_analysis(shop: Shop, tabs: Tabs, size, scheme) ->
         squares = page.locator(".teams a")
         expect(squares).to_have_count(6)
         assert barriers(page) == ""
-        page.get_by_role("link", name="Search the results").click()
+        page.get_by_role("link", name="Search", exact=True).click()
         rows = page.locator("#coverage th[scope=row]")
         expect(rows).to_have_count(6)
         assert barriers(page) == ""
@@ -45,6 +45,7 @@ def test_from_the_table_to_the_analysis(shop: Shop, tabs: Tabs, size, scheme) ->
 
         rows.get_by_role("link", name="shop/web").click()
         expect(page.locator("#weaknesses")).to_contain_text("preStop")
+        page.locator("#result-pod-evict > summary").click()
         expect(page.locator("#result-pod-evict .scaled p").first).to_be_visible()
         assert barriers(page) == ""
 
@@ -63,7 +64,7 @@ def test_from_the_table_to_the_analysis(shop: Shop, tabs: Tabs, size, scheme) ->
         page.locator("#result-pod-evict").get_by_role("link").click()
         expect(page.locator("main")).to_contain_text("the page has one replica")
         assert barriers(page) == ""
-        page.get_by_role("link", name="Back to the console").click()
+        page.get_by_role("link", name="Now", exact=True).click()
         expect(squares).to_have_count(6)
 
 

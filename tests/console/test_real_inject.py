@@ -47,9 +47,10 @@ def test_inject_analyse_and_retest(shop: Shop, tabs: Tabs) -> None:
         assert events(shop, Phase.INTENDED) == []
 
         answer.get_by_role("button", name="Inject pod-delete").click()
-        expect(page.locator("#injection")).to_contain_text("did not recover")
-        expect(page.locator("#injection")).to_contain_text("Ada (console) waived hours: a drill")
-
+        expect(page.locator("#failures")).to_contain_text("did not recover")
+        assert (
+            "Ada (console) waived hours: a drill" in visitor.get("/report", run=events(shop, Phase.JUDGED)[0].run).text
+        )
         shop.change("Node", "node-a", {"spec": {"unschedulable": None}})
         assert shop.server.settle(60)
         page.get_by_label("Cause 1").fill("the only node was cordoned")
@@ -61,9 +62,10 @@ def test_inject_analyse_and_retest(shop: Shop, tabs: Tabs) -> None:
         check_guards(retest, "cooldown", "hours")
         expect(answer).to_contain_text("Allowed")
         answer.get_by_role("button", name="Start the retest").click()
-        expect(page.locator("#injection")).to_contain_text("Passed")
+        expect(page.locator(".outcome")).to_contain_text("Passed")
+        expect(page.locator("#failures")).to_contain_text("fixed")
         expect(retest).to_have_count(0)
-        expect(page.locator("main")).not_to_contain_text("open weakness")
+        expect(page.locator("main")).not_to_contain_text("open failure")
 
 
 @with_and_without_agent
@@ -81,7 +83,7 @@ def test_fault_waits_for_its_approval(shop, tabs, agent):
         expect(page.get_by_role("button", name="Inject scale-down")).to_have_count(0)
         check_guards(form)
         page.get_by_role("button", name="Inject scale-down").dblclick()
-        expect(page.locator("#injection")).to_contain_text("Awaiting approval")
+        expect(page.locator("#conditions")).to_contain_text("Awaiting approval")
 
         page.wait_for_timeout(5000)  # the leader checks twice whether the sender is still there
         assert events(shop, Phase.DENIED) == []
@@ -89,7 +91,7 @@ def test_fault_waits_for_its_approval(shop, tabs, agent):
 
         (pending,) = events(shop, Phase.PENDING)
         shop.annotate("Namespace", "shop", approval_key(pending.run), "true")
-        expect(page.locator("#injection")).to_contain_text("Running: scale-down")
+        expect(page.locator(".outcome")).to_contain_text("Fault active")
         until("the fault", lambda: shop.get("Deployment", "web")["spec"]["replicas"] == 3)
         assert "Parameters: to=3" in visitor.get().text
         page.get_by_role("button", name="Stop this").click()

@@ -19,5 +19,7 @@ class Tags(HTMLParser):
         self.feed(page)
 
     def handle_starttag(self, tag: str, attrs: list[tuple[str, str | None]]) -> None:
+        if tag == "a" and (dict(attrs).get("href") or "").startswith("#"):  # it stays on the page
+            return
         self.tags.add(tag)
         self.active |= {name for name, _ in attrs if name in ("src", "href", "srcset") or name.startswith("on")}

@@ -32,17 +32,21 @@ def page(tmp_path: Path) -> str:
 
 
 def test_each_workload_has_a_labelled_link_to_its_row(page: str) -> None:
-    squares = re.findall(r'(?<!<td>)<a class="mark [^"]*" href="#([^"]*)" aria-label="([^"]*)"', page)
+    squares = re.findall(r'<a href="#([^"]*)" aria-label="([^"]*)"', page)
 
     assert [label for _, label in squares] == ["shop/web: failing", "shop/cart: not opted in", "shop/ads: passed"]
-    assert {unquote(address) for address, _ in squares} <= set(re.findall(r'<tr id="([^"]*)"', page))
+    assert {unquote(address) for address, _ in squares} <= set(re.findall(r' id="([^"]*)"', page))
 
 
-def test_report_opens_with_the_map_the_failures_and_the_totals(page: str) -> None:
-    parts = ['class="teams"', "2 of 3 pods were ready", "Totals per owner", 'class="matrix"']
+def test_small_map_names_its_squares(page: str) -> None:
+    assert "</b> shop/ads</a>" in page
+
+
+def test_report_opens_with_the_failures_the_totals_and_the_map(page: str) -> None:
+    parts = ["2 of 3 pods were ready", "Totals by team", 'class="teams', 'class="matrix"']
     assert sorted(parts, key=page.index) == parts
 
 
 def test_totals_of_many_owners_are_not_collapsed(tmp_path: Path) -> None:
     page = period_report(tmp_path, *(row(f"api-{number}", f"team-{number}") for number in range(30)))
-    assert "Totals per owner" in re.sub(r"(?s)<details.*?</details>", "", page)
+    assert "team-29</th>" in re.sub(r"(?s)<details.*?</details>", "", page)

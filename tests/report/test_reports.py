@@ -262,15 +262,15 @@ def test_run_without_requests_charts_each_pod(ledger: SqlLedger) -> None:
 
 
 @pytest.mark.parametrize("form", [Format.MARKDOWN, Format.HTML])
-def test_findings_come_first_and_info_last(ledger: SqlLedger, form: Format) -> None:
+def test_findings_open_with_their_totals_by_rule(ledger: SqlLedger, form: Format) -> None:
     recorder = Recorder(ledger)
     record_findings(recorder, "run")
     text = write(recorder.report("run"), form).split("</style>")[-1]
-    order = ("Finished", "shop/web", "no-probe", "one-zone", "shop/cart", "For information", "no-limits", "shop/ads")
+    order = ("Finished", "no-probe", "no-budget", "one-zone", "no-limits", "one-replica", "shop/ads")
     assert sorted(order, key=text.index) == list(order)
     assert "Not tested" not in text
     if form is Format.HTML:
-        assert "no-limits" not in re.sub(r"<details.*?</details>", "", text, flags=re.DOTALL)
+        assert "kubectl" not in re.sub(r"<details.*?</details>", "", text, flags=re.DOTALL)
 
 
 @pytest.mark.parametrize(
@@ -459,9 +459,11 @@ def test_report_of_many_failures_repeats_no_note_or_advice_for_each(ledger: SqlL
         recorder.record("run", Phase.INTENDED, pod, **fault_json(Fault("pod-evict", pod, {}, {}, timedelta(0)), NOON))
         recorder.record("run", Phase.JUDGED, pod, payload=failed)
         recorder.record("run", Phase.CLOSED, pod, recovered=400.0)
-    explanation = recorder.report("run").explanation
+    report = recorder.report("run")
+    explanation = report.explanation
     assert explanation.headline.startswith("18 workloads failed")
-    assert "15 more faults ended" in explanation.notes[-1]
+    assert explanation.notes == ()
+    assert all("recovered at" in row.explanation.notes[-1] for row in report.table)
     assert len(explanation.next) <= 8
 
 

@@ -54,7 +54,7 @@ def test_unknown_cause_says_what_was_observed():
     seen = Reason(Code.NOT_RECOVERED, "late", f"2 of 3 pods of {WEB} are ready")
     explanation = explain_outcome(judged(evidence(workload(recovery="late"), recovery_detail=seen)))
     assert explanation.cause_code == "unknown"
-    assert next(explanation.rows()) == ("observed", "At the last check, 2 of 3 pods of shop/web are ready.")
+    assert next(explanation.rows()) == ("observed", "At the last check, 2 of 3 pods of shop/web were ready.")
 
 
 def test_unrecognised_cause_leads_with_its_observation():

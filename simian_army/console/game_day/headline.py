@@ -90,7 +90,7 @@ def activity(shown: ShownDay, step: StepProgress) -> str:
 def _still_active(shown: ShownDay) -> str:
     """Return a sentence for each fault that outlives its game day, with the command that reverts only that run."""
     sentences = [
-        f" The {fault.kind} fault on {fault.name} is still active; to revert it, run `{simian('revert {}', record.run)}`."
+        f" {fault.kind} on {fault.name} is still active; to revert it, run `{simian('revert {}', record.run)}`."
         for record in (view.record for view in shown.steps.values())
         for fault in record.injected
         if fault.is_held and not fault.end

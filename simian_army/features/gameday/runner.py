@@ -155,7 +155,7 @@ class GameDayRunner(Struct):
             result = "inconclusive"
             why = release
         if steps.is_still_failing and result not in (STOPPED, STUCK):
-            why = f"a health check is still failing, so end that outage first. {sentence(why)}"
+            why = f"a health check was still failing at the end. {sentence(why)}"
         return result, why
 
 

@@ -629,5 +629,5 @@ def _by_game_day(why: str) -> Reason:
 
 
 def not_reverted(runs: list[str]) -> str:
-    """Return a message that stays true after these runs' faults have ended, with the command to revert them."""
-    return f"faults were left active (runs: {', '.join(runs)}); revert them with `{simian('revert --all')}`"
+    """Return a message that stays true after these runs' faults have ended."""
+    return f"faults were left active (runs: {', '.join(runs)})"

@@ -178,8 +178,12 @@ def worst(results: Iterable[Result]) -> Result | None:
 
 def with_left(found: Result, count: int) -> Result:
     """Turn a command's result into a failure if ``count``, the number of faults left unreverted, is not zero."""
-    if not count or found.kind == "failed":
+    if not count:
         return found
+    if found.kind == "failed":
+        steps = tuple(dict.fromkeys((to_finish_revert(), *found.explanation.next)))
+        return replace(found, explanation=replace(found.explanation, next=steps))
+
     left = f"{count} fault{'s have' if count > 1 else ' has'} not been reverted yet."
     return result("failed", Explanation(left, next=(to_finish_revert(),)), STUCK).with_later(found.reason, *found.later)
 

@@ -74,6 +74,13 @@ class WorkloadRow(Value):
 
 
 def above_table(explanation: Explanation, table: Sequence[WorkloadRow]) -> Explanation:
-    """Return a run's explanation without the next steps that its rows have. A stuck fault's steps are never folded."""
-    folded = {step for row in table if not row.is_stuck for step in row.explanation.next}
-    return replace(explanation, next=tuple(step for step in explanation.next if step not in folded))
+    """Return a run's explanation without what its rows repeat. A stuck fault's explanation is never folded."""
+    folded = [row.explanation for row in table if not row.is_stuck]
+    steps = {step for each in folded for step in each.next}
+    details = {detail for each in folded for detail in each.details}
+    return replace(
+        explanation,
+        cause="" if any(each.cause == explanation.cause for each in folded) else explanation.cause,
+        next=tuple(step for step in explanation.next if step not in steps),
+        details=tuple(detail for detail in explanation.details if detail not in details),
+    )

@@ -59,6 +59,9 @@ _DEPENDENCY_FLAWS = (
 )
 """The causes of a caller's failure that are flaws of its dependency."""
 
+END_OUTAGE = "End the outage first, if it continues. The fault is over, so there is nothing to revert"
+"""Nothing measures an outage after its run, so this step is dropped once the failure has been analysed."""
+
 _KINDS_WITH_LOGS = ("deployment", "statefulset", "daemonset")
 """kubectl cannot find a custom resource's pods."""
 
@@ -93,13 +96,12 @@ def advice_for(cause: FailureCause, *, for_owner: bool = False) -> list[Advice]:
 
 
 def to_end_outage(names: Sequence[str]) -> Advice:
-    """Return the first step for an outage that continues in these workloads, if any are known."""
-    text = "End the outage first. The fault is over, so there is nothing to revert"
+    """Return the first step for an outage that outlasted the run in these workloads, if any are known."""
     workload = group_as_target(names[0]) if names else None
     if workload is None or not workload.name or "/" in workload.name or not is_kind(workload.kind):
-        return Advice(text)
+        return Advice(END_OUTAGE)
     pods = kubectl("get pods --namespace {} --sort-by .metadata.creationTimestamp", workload.scope)
-    return Advice(f"{text}; start with the newest pods", pods)
+    return Advice(f"{END_OUTAGE}; start with the newest pods", pods)
 
 
 def advice_for_user_errors(name: str) -> list[Advice]:

@@ -21,6 +21,7 @@ from simian_army.results.base.run_record import HARM, UNDONE, FaultRecord, detai
 from simian_army.results.explain.later_events import describe_late_end, without_repairs
 from simian_army.results.explain.outcome_explanations import doubt_headline, explain_outcome, stuck_headline
 from simian_army.results.explain.outcomes import outcome_kind
+from simian_army.results.explain.past_tense import in_past_tense
 from simian_army.results.resilience.result import report_result
 from simian_army.results.resilience.writes import with_writes
 
@@ -66,7 +67,7 @@ def _explain(fault: FaultRecord, kind: ResultKind, state: str, reason: str) -> E
         headline = stuck_headline(fault.kind, fault.name)
         explanation = replace(explanation, headline=headline, next=(*([] if fault.end else [repair]), *steps))
     if reason and (state == STUCK or not fault.judgement.evidence):
-        return replace(explanation, cause=sentence(short_names(reason)))
+        return replace(explanation, cause=sentence(short_names(in_past_tense(reason))))
     return explanation
 
 

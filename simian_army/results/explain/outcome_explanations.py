@@ -22,6 +22,7 @@ from simian_army.core.model.callers import may_name
 from simian_army.core.model.outbound_ports import describe_port
 from simian_army.core.model.reasons import Code
 from simian_army.core.util.text import join_first
+from simian_army.core.util.times import TimeForm, format_time
 from simian_army.core.util.values import Value, replace
 from simian_army.results.base.advice import (
     TO_MEASURE,
@@ -41,6 +42,7 @@ from simian_army.results.explain.causes import restarted_callers
 from simian_army.results.explain.cloud_causes import cloud_notes, to_declare_callers
 from simian_army.results.explain.outcomes import outcome_kind, read_outcome, workload_results
 from simian_army.results.explain.packet_notes import packet_warnings
+from simian_army.results.explain.past_tense import in_past_tense
 from simian_army.results.explain.pod_notes import NAMED, crash_reason, excuse_notes
 from simian_army.results.explain.removed_services import broken_promise_headline, explain_answer
 from simian_army.results.explain.retest_status import RetestStage, RetestStatus, retest_advice
@@ -206,7 +208,8 @@ class _Outcome(Value):
         return replace(
             explanation,
             headline=sentence(explanation.headline, names),
-            cause=short_names(explanation.cause),
+            cause=short_names(in_past_tense(explanation.cause)),
+            details=tuple(map(in_past_tense, explanation.details)),
             users=self._users(),
             notes=tuple(map(short_names, notes)),
             next=tuple(dict.fromkeys(steps)),
@@ -244,7 +247,7 @@ class _Outcome(Value):
         return outcome_kind(self.judged) if self.owned is None else kind_for_owner(self.judged, self.owned)
 
     def _with_continuing_outage(self, explanation: Explanation, kind: ResultKind) -> Explanation:
-        """Make an outage that has not ended the headline, and ending it the first step."""
+        """Make an outage that had not ended the headline, and ending it the first step."""
         evidence = self._visible_evidence
         failing = evidence.still_failing
         # If a stall fails the run, it already has its own headline and advice.
@@ -253,14 +256,15 @@ class _Outcome(Value):
             return explanation
 
         names = list(dict.fromkeys(filter(None, failing or stalled)))
-        subject = f"Requests to {name_list(names)} are" if names else "A health check is"
+        subject = f"Requests to {name_list(names)} were" if names else "A health check was"
         if journey := next((each.visits for each in evidence.probes if each.visits and each.is_still_failing), None):
             subject = f"The journey {journey.journey} is"
-        outage = f"{subject} still failing" if failing else f"Work in {name_list(names)} has not resumed"
+        outage = f"{subject} still failing" if failing else f"Work in {name_list(names)} had not resumed"
         is_repeated = kind == "failed" and next(iter(self._harmed())) in (_Harm.REQUESTS, _Harm.HEALTH_CHECK)
+        at = format_time(self.judged.at, TimeForm.SECOND)
         return replace(
             explanation,
-            headline=f"{outage} after {self._fault.seen_by(name_list(names))}",
+            headline=f"{outage} at {at}, after {self._fault.seen_by(name_list(names))}",
             notes=explanation.notes if is_repeated else (sentence(explanation.headline), *explanation.notes),
             next=(to_end_outage(names), *explanation.next),
         )

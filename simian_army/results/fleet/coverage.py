@@ -22,6 +22,7 @@ from simian_army.core.util.text import counted
 from simian_army.core.util.values import Value, replace
 from simian_army.results.base.explanation import Explanation
 from simian_army.results.base.result import ResultKind, qualified, worst_qualifier
+from simian_army.results.explain.past_tense import in_past_tense
 from simian_army.results.fleet.latest_results import PastResult
 from simian_army.results.fleet.measured import is_test_measured
 from simian_army.results.resilience.closing import UNRECORDED
@@ -383,7 +384,7 @@ def unresolved_weaknesses(
             members = " and ".join(sorted(result.members))
             retest = f"; to close it, repeat the fault on {members}" if members else ""
             attempt = f"; the last retest did not count: {result.last_retest}" if result.last_retest else ""
-            evidence = result.detail + retest + attempt
+            evidence = in_past_tense(result.detail) + retest + attempt
             yield Weakness(name, kind, evidence, result.run, result.at, explanation=result.explanation)
 
 
@@ -413,7 +414,14 @@ def _conclusive_cell(test: str, result: PastResult, workload: Target, now: datet
         state = "outdated" if state == "passed" else state
         detail = f"{qualified(result.kind, result.qualifier)} {reason}"
         return Cell(state, detail, result.run, result.at, is_outdated=state == "failed")
-    cell = Cell(state, result.detail, result.run, result.at, qualifier=result.qualifier, is_measured=result.is_measured)
+    cell = Cell(
+        state,
+        in_past_tense(result.detail),
+        result.run,
+        result.at,
+        qualifier=result.qualifier,
+        is_measured=result.is_measured,
+    )
     return replace(cell, is_unmeasured=result.qualifier == "unmeasured")
 
 

@@ -38,6 +38,7 @@ from simian_army.results.base.explanation import Advice, Explanation
 from simian_army.results.base.measurements import conclusion_of
 from simian_army.results.base.phrases import short_names, workload_names
 from simian_army.results.base.result import sentence
+from simian_army.results.explain.cause_advice import END_OUTAGE
 from simian_army.results.explain.later_events import END_PHASES, describe_late_end, without_repairs
 from simian_army.results.explain.outcome_explanations import explain_block, explain_for_owner, explain_outcome
 from simian_army.results.explain.outcomes import fault_id, outcome_kind, workload_results
@@ -301,7 +302,7 @@ def find_workload(name: str, workloads: Collection[str], run: str) -> str:
 
 def describe_analysis(analysis: AnalysisData) -> str:
     """Return a sentence with an analysis's author, causes and remedies."""
-    causes = [f"{row.why} (remedy: {row.remedy})" if row.remedy else row.why for row in analysis.causes]
+    causes = [row.why + (row.remedy and f" (remedy: {row.remedy}; owner: {row.owner})") for row in analysis.causes]
     text = "; ".join(causes) or analysis.detail
     return text and sentence(f"analysed by {analysis.author}: {text}")
 
@@ -377,7 +378,8 @@ def _explain(workload: str, judged: AuditEvent, analyses: Sequence[AuditEvent], 
     analysis = to_record_cause(judged.run, data.cause_of(workload), target)
     is_done = is_analysed(workload, judged, analyses)
     steps = [step for step in explanation.next if step.text != RECORD_CAUSE]
-    explanation = replace(explanation, next=tuple(steps if is_done else [*steps, analysis]))
+    steps = [step for step in steps if not step.text.startswith(END_OUTAGE)] if is_done else [*steps, analysis]
+    explanation = replace(explanation, next=tuple(steps))
     failure = WorkloadFailure(workload, judged.run, judged.at, data.fault, explanation, analysis.command, target)
     recorded = (AnalysisData.of(each) for each in analyses if each.run == judged.run and each.seq >= judged.seq)
     own = [each for each in recorded if each.workload in ("", workload)]

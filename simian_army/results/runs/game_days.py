@@ -29,6 +29,7 @@ from simian_army.results.base.result import (
 from simian_army.results.base.result import SKIPPED as SKIPPED  # noqa: PLC0414 - exported with the other states
 from simian_army.results.base.run_record import RunRecord
 from simian_army.results.explain.denials import NAMED, refusals, was_refused
+from simian_army.results.explain.past_tense import in_past_tense
 from simian_army.results.explain.user_impact import NOT_MEASURED
 from simian_army.results.runs.alerts import ALERT_FAILED, with_alerts
 from simian_army.results.runs.run_results import run_result, steady_state_result
@@ -203,7 +204,7 @@ def whole_day_result(measured: RunRecord) -> Result:
 def stored_result(state: str, reason: str, *, dry_run: bool = False, qualifier: str = "") -> Result:
     """Return the stored result of a finished step or game day. The reason's first sentence is its headline."""
     kind = RESULT_KINDS.get(state, "failed")
-    headline, _, rest = reason.partition(". ")
+    headline, _, rest = in_past_tense(reason).partition(". ")
     if kind == "passed":
         explanation = Explanation(sentence(headline)).with_notes(sentence(rest))
     else:

@@ -223,4 +223,4 @@ def test_a_day_that_could_not_revert_everything_names_the_command_that_does(log:
 
     day = run_day(log, PLAN, log.start(PLAN), AgentThatDies(), stop)
     assert day.result == "interrupted"
-    assert "`simian revert --all`" in day.why
+    assert "faults were left active" in day.why

@@ -93,6 +93,6 @@ def test_help_lists_the_commands_and_the_version_is_that_of_the_package(tmp_path
 def test_the_guide_pictures_the_failure_that_the_demo_shows(demo: str) -> None:
     guide = Path(__file__).parents[3] / "docs/guides/fix-a-failure.md"
     (picture,) = re.findall(r"!\[(.*?)\]", guide.read_text())
-    for phrase in ("shop/orders did not recover", "cannot pull its image"):
+    for phrase in ("shop/orders did not recover", "could not pull its image"):
         assert phrase in picture
         assert phrase in " ".join(demo.split())

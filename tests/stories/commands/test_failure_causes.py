@@ -14,7 +14,7 @@ from tests.stories.large_fleet import LargeFleet, open_large_fleet
 
 pytestmark = pytest.mark.slow
 
-OBSERVED = "cannot be scheduled: no nodes are available"
+OBSERVED = "could not be scheduled: no nodes are available"
 
 
 @pytest.fixture(scope="module")
@@ -38,7 +38,7 @@ def test_observations_replace_an_unrecognised_cause(unexplained: LargeFleet, com
 
 
 def test_continuation_lines_align_with_their_text(unexplained: LargeFleet) -> None:
-    _, first, second, *_ = unexplained.terminal("status").stdout.splitlines()
+    _, _, first, second, *_ = unexplained.terminal("status").stdout.splitlines()
     assert len(second) - len(second.lstrip()) == first.index("8 failed workloads")
 
 
@@ -59,7 +59,7 @@ def test_coverage_names_the_cause_only_for_people(tmp_path: Path) -> None:
 
 def test_details_name_workloads_without_their_kind(unexplained: LargeFleet) -> None:
     screen = unexplained.terminal("status", "--verbose").stdout
-    assert "pods of ads/api are ready" in screen
+    assert "pods of ads/api were ready" in screen
     assert "/Deployment/" not in screen
 
 

@@ -90,7 +90,7 @@ def test_the_report_of_an_expected_refusal_says_what_the_game_day_says(shop: Sho
     [
         (EVICT, ALWAYS_BLACKOUT, (3, "refused", "blackout")),
         ("{monkey: pods, target: shop/web, expect: denied}", "", (1, "injected", "pod shop/web-")),
-        (EVICT, "recovery_limit: 1s", (1, "bad", "fits on no node")),
+        (EVICT, "recovery_limit: 1s", (1, "bad", "found no node with room")),
     ],
     ids=["denied", "not denied", "group does not recover"],
 )

@@ -231,7 +231,7 @@ def test_failed_caller_is_blocked_instead_of_its_dependency(shop, statuses):
         assert run_simian("ready", "shop/web", cwd=shop.folder).returncode == 0
         explanation = explain_block(app.context.ledger, attempt)
     commands = " ".join(step.command for step in explanation.next)
-    assert explanation.headline.startswith("Requests to shop/front are still failing")
+    assert explanation.headline.startswith("Requests to shop/front were still failing")
     assert explanation.next[0].text.startswith("End the outage")
     assert ("front" in commands, "deployment web" in commands) == (True, False)
 

@@ -195,7 +195,7 @@ def test_console_analyses_only_the_workload_on_its_page(shop: Shop, run: str) ->
 def test_report_in_a_terminal_is_plain_text(shop: Shop, run: str) -> None:
     shown = run_in_terminal("report", run, cwd=shop.folder).stdout
 
-    assert shown.count("FAILED") == 2
+    assert shown.count("simian analyse") == 2
     assert "**" not in shown
     assert " -c " not in shown
     assert max(map(len, shown.splitlines())) <= 100

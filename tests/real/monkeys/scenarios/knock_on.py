@@ -72,7 +72,7 @@ SCENARIOS = (
             replace(
                 _failure("evict", chaos("pod-evict", "web-*", traffic=True), CauseCode.BROKEN_REPLACEMENT),
                 before=_break_new_pods,
-                mentions=["are still failing"],
+                mentions=["were still failing"],
                 is_testable=False,  # a test pod would wait for an hour, too
             )
         ],
