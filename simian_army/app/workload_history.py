@@ -182,6 +182,7 @@ class WorkloadHistory(Struct):
         if workload in self._denials and self._denials[workload].at > event.at:
             return
         guard_codes = {_code_of(decision.guard) for decision in decisions if not decision.allowed}
+        guard_codes = guard_codes or {codes.WITHDRAWN}  # a person's or a command's denial has no guard
         is_configured = any(monkey.name == event.entry for monkey in self.context.loaded.settings.monkeys)
         monkey = event.entry if is_configured else ""
         self._denials[workload] = Denial(event.at, event.run, monkey, tuple(sorted(guard_codes)))

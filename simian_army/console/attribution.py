@@ -272,14 +272,24 @@ def affected_targets(intent: AuditEvent, outcomes: Sequence[AuditEvent]) -> Iter
 
 
 def _involved_in(intent: AuditEvent, outcomes: Sequence[AuditEvent]) -> Iterator[Target]:
-    """Yield the pods that a fault's outcomes name, and the nodes on which those and its target ran."""
-    nodes = list(IntentData.of(intent).places.get("node", ()))
+    """Yield the pods that a fault's outcomes name, and the nodes on which those and its target ran.
+
+    Until there is an outcome, any pod in the blast radius may be one of them.
+    """
+    data = IntentData.of(intent)
+    nodes = list(data.places.get("node", ()))
+    pods = list[tuple[str, str]]()
+    for pod, node, group in () if outcomes else data.pods:
+        pods.append((pod, group))
+        nodes += filter(None, [node])
     for outcome in map(OutcomeData.of, outcomes):
         report = outcome.pods or PodReport()
         nodes += report.nodes
-        for pod, group in named_pods(report, outcome.evidence.workloads if outcome.evidence else ()):
-            namespace, _, name = pod.partition("/")
-            yield Target("kubernetes", "pod", pod, name, namespace, group, None, {})
+        pods += named_pods(report, outcome.evidence.workloads if outcome.evidence else ())
+
+    for pod, group in pods:
+        namespace, _, name = pod.partition("/")
+        yield Target("kubernetes", "pod", pod, name, namespace, group, None, {})
     for node in nodes:
         yield Target("kubernetes", "node", node, node, "", "", None, {})
 

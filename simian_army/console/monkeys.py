@@ -34,6 +34,8 @@ from simian_army.results.base.run_record import RunRecord
 from simian_army.results.explain.denials import waivers_to_allow
 from simian_army.results.runs.view import RunStage, RunView
 
+WHY_STOPPED = "the console was stopped, or restarted to reload the configuration"
+
 LISTED_PROBLEMS = 5
 """How many findings are listed. A large cluster has thousands, which would hide the other monkeys."""
 
@@ -117,9 +119,7 @@ class RunButton(Struct):
 
         def run() -> RunView:
             with visit.open_context() as context:
-                whole_run = WholeRun(
-                    context, request, self.console.stopping, "the console was stopped", begun.set_result
-                )
+                whole_run = WholeRun(context, request, self.console.stopping, WHY_STOPPED, begun.set_result)
                 events = whole_run.run()
             return self.console.views().of(events)
 

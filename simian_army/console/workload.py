@@ -30,7 +30,7 @@ from simian_army.console.workload_state import WorkloadViews
 from simian_army.core.events.analyses import is_analysed, is_analysis
 from simian_army.core.events.event import AuditEvent, Phase
 from simian_army.core.events.fault_events import run_of
-from simian_army.core.events.payloads.faults import IntentData
+from simian_army.core.events.payloads.faults import CheckedData, IntentData
 from simian_army.core.events.payloads.findings import FindingData
 from simian_army.core.events.payloads.results import CauseRow
 from simian_army.core.events.payloads.runs import RunData
@@ -52,6 +52,7 @@ from simian_army.report.runs import read_section
 from simian_army.report.web_page import Figure, time_line_of
 from simian_army.results.explain.retest_status import ignored_notes
 from simian_army.results.fleet.coverage import TESTED, TESTS, Cell, WorkloadCoverage
+from simian_army.results.fleet.summary_codes import WITHDRAWN
 from simian_army.results.fleet.workload_faults import WorkloadFault, reached_workloads
 from simian_army.results.fleet.workload_view import WorkloadView, describe_fault, describe_target
 from simian_army.results.resilience import self_reports
@@ -202,6 +203,7 @@ def _read(  # noqa: PLR0913 - each part of the page has its own cache
         "retests_of": partial(retests_of, console.context, workload),
         "headline": headline_of(workload, view, is_unrecovered=is_unrecovered),
         "fixed": fixed(workload.id, ledger.last_seq(Phase.JUDGED)),
+        "withdrawal": _withdrawal(console.context, view),
         "pending_runs": {run.id: run for run in (pending_runs(ledger, now) if view.pending else ())},
         "results": list(_results(workload, view, plot)),
         "conformity": findings.of(workload),
@@ -218,6 +220,13 @@ def _read(  # noqa: PLR0913 - each part of the page has its own cache
         "text": text,
         "self_reports": self_reports,
     }
+
+
+def _withdrawal(context: Context, view: WorkloadView) -> str:
+    """Return the recorded reason if the latest denial ended a wait for approval, as a rejection or an expiry does."""
+    events = context.ledger.query(run=view.denial.run, phase=Phase.DENIED) if view.denial else ()
+    is_withdrawn = view.denial and not {WITHDRAWN, "approval"}.isdisjoint(view.denial.codes)
+    return next((CheckedData.of(event).reason for event in events if event.target and is_withdrawn), "")
 
 
 def _read_fixed(context: Context, workload: str, _version: int) -> list[PeriodFailure]:

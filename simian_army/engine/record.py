@@ -21,7 +21,7 @@ from simian_army.core.model.callers import nearest_callers
 from simian_army.core.model.entities import Decision, Fault, Finding, Halt, Mark
 from simian_army.core.model.server_clock import FRESH, carried_forward
 from simian_army.core.model.spared_days import about_fault
-from simian_army.core.model.targets import is_harmed
+from simian_army.core.model.targets import is_harmed, places_of
 from simian_army.core.model.tested_workloads import Location
 from simian_army.core.plugins.optional_methods import is_skipped_by
 from simian_army.core.plugins.protocols import ConfiguredMonkey, Monkey
@@ -36,6 +36,9 @@ from simian_army.engine.select import Selection
 from simian_army.measuring.run_measurements import seconds_to_recover
 from simian_army.measuring.timeline import effect_source
 from simian_army.results.runs.view_reader import RunViews
+
+MOST_PODS = 110
+"""How many pods of its blast radius an intent names. That is as many as a node holds by default."""
 
 
 def record_intent(
@@ -56,9 +59,9 @@ def record_intent(
     data = intent_data(fault, deadline)
     if fault.undo is not None and not context.kinds[fault.kind].reversible:
         data |= IntentData(undo=None, before=fault.undo)
-    affected = {other.group for other in fault.others if is_harmed(other)}
     data |= IntentData(
-        undisturbed=sorted(affected - {"", fault.target.group, *fault.groups}),
+        undisturbed=_undisturbed(fault),
+        pods=_reached_pods(fault),
         sizes=fault.sizes,
         memberships=fault.memberships,
         left_running=fault.left_running,
@@ -217,10 +220,23 @@ def record_pending(
     now = context.clock.now()
     view = RunViews(context.ledger, now).of(list(context.ledger.query(run=run.id)))
     pending = checked.pending(replace(run, reason=view.reason), now + max_wait)
-    pending = replace(pending, is_attended=is_attended, requester=view.started_by)
+    pending = replace(
+        pending, is_attended=is_attended, requester=view.started_by, undisturbed=_undisturbed(checked.fault)
+    )
     data = to_event_data(pending) | _checks_data(checked) | subjects_data((), checked.identity)
     context.ledger.append(context.event_factory.create(Phase.PENDING, run, checked.fault.target, data))
     return pending.until
+
+
+def _undisturbed(fault: Fault) -> list[str]:
+    """Return the workloads that a fault affects, but that need not recover from it."""
+    affected = {other.group for other in fault.others if is_harmed(other)}
+    return sorted(affected - {"", fault.target.group, *fault.groups})
+
+
+def _reached_pods(fault: Fault) -> tuple[tuple[str, str, str], ...]:
+    pods = [other for other in fault.others if other.kind == "pod" and is_harmed(other)][:MOST_PODS]
+    return tuple((f"{pod.scope}/{pod.name}", "".join(places_of(pod.facts).get("node", ())), pod.group) for pod in pods)
 
 
 def _declared_times(context: EngineContext, fault: Fault) -> IntentData:

@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 from collections.abc import Iterator
-from contextlib import contextmanager
+from contextlib import contextmanager, nullcontext
 from pathlib import Path
 from threading import Event
 
@@ -11,8 +11,10 @@ import pytest
 
 from simian_army.app.context import open_context, read_config
 from simian_army.config.gameday import load_gameday
+from simian_army.console.game_day import buttons
 from simian_army.core.events.payloads.game_days import DayStartData
 from simian_army.core.model.waivers import Waiver
+from simian_army.core.util.errors import LedgerError
 from simian_army.core.util.threads import in_background
 from simian_army.features.gameday.build import known_names
 from simian_army.features.gameday.leader import DayOptions
@@ -243,3 +245,23 @@ def test_halt_rejects_a_pending_step_which_counts_as_halted(shop: Shop) -> None:
         (day,) = days(shop)
     assert [attempt.state for attempt in day.step(1).tries if attempt.run] == ["halted"]
     assert shop.evictions() == 0
+
+
+@pytest.mark.slow
+@pytest.mark.parametrize("is_led_here", [True, False])
+def test_stop_reverts_although_the_ledger_refuses_the_command(shop, monkeypatch, is_led_here):
+    def refuse(*_):
+        raise LedgerError("database is locked")
+
+    monkeypatch.setattr(buttons, "give_order", refuse)
+    shop.configure(EVICT_PODS, more=MAY_START)
+    file = write_day(shop, CORDON)
+    with visiting(shop, file) as visitor, nullcontext() if is_led_here else led_elsewhere(shop, file):
+        if is_led_here:
+            press(visitor, "Start")
+        until("the cordon", shop.cordoned, BUSY)
+
+        answer = press(visitor, "Stop this game day").text
+
+        until("the revert", lambda: not shop.cordoned(), BUSY)
+        assert ("may continue" in answer) is not is_led_here

@@ -19,6 +19,7 @@ from tests.ledger.conftest import new_place, place
 from tests.ledger.places import KEY, NOW, opened
 from tests.results.evidence import evidence
 from tests.results.runs import WEB, Recording, recovered_at_once, was_denied
+from tests.stories.shop import run_monkey
 
 __all__ = ["new_place", "place"]
 
@@ -168,3 +169,10 @@ def test_failed_run_whose_pods_recovered_has_one_result(shop, visitor):
         assert "✗ Failed" in page.text
         assert not re.search("Recovered|Passed|<b>", page.html)
     assert "workload has failed" not in visitor.get().text
+
+
+@pytest.mark.slow
+def test_workload_filter_finds_a_denied_run(shop, visitor):
+    with shop.app() as app:
+        run = run_monkey(app, "pods", only="shop/Deployment/checkout").run.id
+    assert f"result-{run}" in visitor.get("/history", workload="shop/checkout").html

@@ -16,7 +16,7 @@ from simian_army.core.util.errors import ConfigError
 from tests.console.runs import events, with_and_without_agent
 from tests.console.visitor import Reply, Visitor, visiting
 from tests.stories.failures import DELETE_WEB, run_that_fails, simian
-from tests.stories.shop import Shop, agent_if, finish, run_monkey
+from tests.stories.shop import Shop, agent_if, finish, monkey, run_monkey
 from tools.cluster.waiting import until
 
 pytestmark = pytest.mark.slow
@@ -273,3 +273,41 @@ def test_fault_for_another_kind_has_no_form(shop):
     with visiting(shop) as visitor:
         page = page_with(visitor, "needs a node")
     assert "fault=node-cordon" not in page.html
+
+
+def test_rejection_says_what_happened(shop):
+    shop.configure(safety="by_hand: {approval: {}}", more=MAY_INJECT)
+    with visiting(shop) as visitor:
+        confirm(visitor, preview(visitor, fault="scale-down", **{"set-to": "3"}))
+        page = page_with(visitor, "Awaiting approval until")
+        assert "Parameters: to=3" in page.text
+        assert "Requester: Ada (console)" in page.text
+        assert "still awaiting approval" in visitor.post("/inject", target=WEB, fault="pod-delete").text
+
+        assert "No fault was injected" in visitor.post(page.buttons["Reject"], reason="not today").text
+        assert "injected nothing: rejected by Ada (console): not today." in visitor.get("/workload", id=WEB).text
+
+
+@with_and_without_agent
+def test_console_that_stops_cancels_its_pending_run(shop, agent):
+    shop.configure(safety="by_hand: {approval: {}}", more=MAY_INJECT)
+    with agent_if(shop, agent), visiting(shop) as visitor:
+        confirm(visitor, preview(visitor, fault="pod-delete"))
+    (denied,) = events(shop, Phase.DENIED)
+    assert "the console was stopped" in denied.data["reason"]
+
+
+def test_pending_node_fault_names_its_workloads(shop, visitor):
+    shop.configure(monkey("nodes", "node-cordon", select="{names: [node-a]}", hold="1h", approval="{}"))
+    with shop.app() as app:
+        run_monkey(app, "nodes")
+
+    assert "Affects: shop/web" in visitor.get().text
+    assert "node-cordon on node node-a, which affects it" in page_with(visitor, "Awaiting approval").text
+
+
+def test_reason_in_the_header_is_added_to_the_forms(shop, visitor):
+    previewed = preview(visitor, fault="pod-delete", **{"waiver-reason": "a drill"})
+    (address,) = re.findall(r'action="(/inject\?[^"]*)"', previewed.html)
+    visitor.post(html.unescape(address), reason="OPS-7")
+    assert "a drill; OPS-7" in visitor.get("/history").text

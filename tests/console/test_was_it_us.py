@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 import re
-from datetime import UTC, datetime
+from datetime import UTC, datetime, timedelta
 from zoneinfo import ZoneInfo
 
 import pytest
@@ -28,7 +28,7 @@ from tests.stories.shop import (
     skip_time,
     workload,
 )
-from tools.cluster.waiting import BUSY
+from tools.cluster.waiting import BUSY, until
 
 
 @pytest.mark.slow
@@ -287,3 +287,29 @@ def test_a_time_is_in_the_zone_of_the_fleet_unless_it_names_another(text: str, u
 def test_other_text_is_refused(text: str) -> None:
     with pytest.raises(UsageError, match=r"is not a valid time|is in the future|is before"):
         parse_time(text, NOW, BERLIN)
+
+
+@pytest.mark.slow
+def test_active_scale_down_knows_its_pods_and_nodes(shop, visitor):
+    shop.configure(monkey("scale", "scale-down, params: {to: 3}", select="{names: [web]}", hold="1h"))
+    pods = set(shop.pods("web"))
+    with shop.app() as app:
+        run_monkey(app, "scale")
+        (removed,) = until("a pod to go", lambda: pods - set(shop.pods("web")), BUSY)
+
+        assert ask(visitor, removed).startswith("✗ Yes.")
+        assert ask(visitor, "node-a").startswith("✗ Yes.")
+        assert ask(visitor, "node-b").startswith("✓ No.")
+        assert "not found" not in ask(visitor, "service shop/web")
+
+
+@pytest.mark.slow
+def test_fault_ends_at_its_revert_and_not_at_its_result(shop, visitor):
+    with shop.app() as app:
+        shop.clock.off = -timedelta(minutes=3)
+        record(app, WEB, INJECTED, REVERTED)
+        shop.clock.off = timedelta(0)
+        run = Run("run-web-1", "monkey", shop.clock.now(), "")
+        app.context.ledger.append(app.context.event_factory.create(Phase.JUDGED, run, WEB, outcome="clean"))
+
+    assert re.match(r"✗ Yes\. .*, [23] min.* before ", ask(visitor, "shop/web", "1s"))

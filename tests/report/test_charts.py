@@ -11,6 +11,7 @@ from simian_army.report.charts import Axis, fault_chart, probe_chart
 from simian_army.report.model import InjectedFault, MeasuredProbe, Section
 from simian_army.report.words import time_line
 from simian_army.results.base.measurements import Measurement, Sample
+from simian_army.results.base.sent_requests import RequestSecond
 from tests.report.recording import NOON
 
 START = NOON.timestamp()
@@ -41,3 +42,11 @@ def test_timeline_shows_when_the_delay_was_on() -> None:
 
 def test_delay_that_never_began_has_no_bar() -> None:
     assert bars(RESTARTING) == {"proxied": (0, 900)}
+
+
+def test_failed_sample_is_plotted_at_its_slowest_response():
+    samples = (Sample(START + 0.5, 20.0, fine=True), Sample(START + 2.5, 330.0, fine=False))
+    times = ((20.0, 25.0), (300.0, 947.0), (330.0, 340.0))
+    seconds = tuple(RequestSecond(int(START) + number, 10, 0, *each) for number, each in enumerate(times))
+    measured = Measurement("page", "during", samples, high=500, unit="ms", requests=seconds)
+    assert probe_chart(MeasuredProbe("page", "broken", "", (measured,)), [], AXIS).top == "947 ms"

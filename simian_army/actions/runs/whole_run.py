@@ -59,6 +59,8 @@ class WholeRun(Struct):
             while not (sent.answer or self.context.clock.wait(self.stop, POLL_INTERVAL)):
                 sent.poll()
             self._follow(sent.run)
+            if self.request.is_injection:
+                self._cancel_pending(sent.run)  # before the lock is released, so that the reason is the true one
         if self.stop.is_set() and self.request.is_test:
             agent.request("revert", details=RequestData(run=sent.run, reason=self.why_stopped))
             self._wait_for_end(sent.run, threading.Event())
@@ -87,6 +89,11 @@ class WholeRun(Struct):
             self._follow(run)
         finally:
             approvals.stop()
+        self._cancel_pending(run)
+
+    def _cancel_pending(self, run: str) -> None:
+        if not run:  # the request was withdrawn, and an empty ID would match every run
+            return
         with suppress(LedgerError):  # the next leader would deny them too
             deny_pending(self.context.ledger, self.context.event_factory, run, self.why_stopped)
 

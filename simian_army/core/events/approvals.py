@@ -80,6 +80,12 @@ class PendingApproval(Value):
     is_attended: bool = False
     needs_operator: bool = False
     requester: str = ""
+    undisturbed: Sequence[str] = ()
+
+    @property
+    def affected(self) -> list[str]:
+        """The workloads that the fault would affect besides its target's, including the ``undisturbed`` ones."""
+        return sorted({*self.fault.groups, *self.undisturbed} - {self.fault.target.group})
 
     @property
     def has_unknown_requester(self) -> bool:
@@ -172,6 +178,7 @@ def to_event_data(pending: PendingApproval) -> PendingData:
         is_silent=run.measures.is_silent,
         restarts=pending.restarts,
         reached=fault.groups,
+        undisturbed=pending.undisturbed,
         required_probes=[probe for target_id, probe in run.required_probes if target_id == target.id],
         required_limits=run.required_limits,
         is_attended=pending.is_attended,
@@ -203,7 +210,7 @@ def from_event(event: AuditEvent) -> PendingApproval:
     fault = Fault(data.fault, target, data.params, hold=timedelta(seconds=data.hold), groups=tuple(data.reached))
     is_attended = data.is_attended or event.entry == BY_INJECT  # older releases did not store the flag
     return PendingApproval(
-        run, fault, data.until, tuple(data.restarts), is_attended, data.needs_operator, data.requester
+        run, fault, data.until, tuple(data.restarts), is_attended, data.needs_operator, data.requester, data.undisturbed
     )
 
 

@@ -97,7 +97,8 @@ def give_order(log: GameDayLog, locks: DayLocks, day_id: str, request: OrderRequ
                 f"affect step {offer.number}: {state_text(day)}"
             )
         why = Reason(request.code, one_line(request.reason, LONGEST_REASON))
-        return OrderData(what=ORDERED, order=order, number=offer.number, coded_why=why)
+        data = OrderData(what=ORDERED, order=order, number=offer.number, coded_why=why)
+        return data | OrderData(cancels_pause=True) if order == GO_ON and not day.wait else data
 
     return GameDayLog(log.ledger, log.event_factory, day.dry_run).decide(day_id, event_for).orders[-1]
 

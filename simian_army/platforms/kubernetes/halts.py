@@ -3,10 +3,11 @@
 from __future__ import annotations
 
 from collections.abc import Collection, Mapping
+from datetime import datetime
 from functools import partial
 from typing import Literal
 
-from msgspec import Struct
+from msgspec import Struct, field
 
 from simian_army.core.model.entities import Halt
 from simian_army.core.model.targets import HALT
@@ -43,7 +44,8 @@ _lists = create_decoder(_List)
 class HaltAnnotations(Value):
     """Reads and writes the annotations that halt the fleet. Reads are not retried, because callers poll.
 
-    A halt's author and time come from the object's ``managedFields``, which name a client and not a user. If
+    A halt's author and time come from the object's ``managedFields``, which name a client and not a user. Without
+    those, its time is when it was first read. If
     ``confined`` lists namespaces, only those are read, with one request each.
 
     Any method that calls the API server may raise ``Forbidden`` or ``PlatformError``. Methods that write may also raise
@@ -53,6 +55,7 @@ class HaltAnnotations(Value):
     client: KubernetesClient
     page_size: int = 500
     confined: tuple[str, ...] | None = None
+    _first_seen: dict[str, datetime] = field(default_factory=dict)
 
     @classmethod
     def connect(
@@ -153,9 +156,12 @@ class HaltAnnotations(Value):
     def _parse_halt(self, metadata: AnnotatedObject) -> Halt | None:
         reason = text_under(metadata, HALT)
         if reason is None:
+            self._first_seen.pop(metadata.name, None)
             return None
+
         writer = last_writer(metadata, HALT)
-        return Halt(writer.manager, _reason(reason), writer.time or self.client.clock.now())
+        first_seen = self._first_seen.setdefault(metadata.name, self.client.clock.now())
+        return Halt(writer.manager, _reason(reason), writer.time or first_seen)
 
 
 def _reason(text: str) -> str:

@@ -9,6 +9,7 @@ from typing import Literal
 
 from simian_army.core.events.attempts import Pause, SpentRate
 from simian_army.core.model.entities import Halt
+from simian_army.core.model.owner_retests import RETEST
 from simian_army.core.util.printed_commands import simian
 from simian_army.core.util.text import counted, join_first
 from simian_army.core.util.times import TimeForm, format_time
@@ -62,11 +63,13 @@ class FailureRow(Value):
 
     @property
     def step(self) -> str:
-        """The owner's next step, or ``deleted``."""
+        """The owner's next step, or else ``deleted`` or ``requested``, if the owner has requested the retest."""
         if self.is_deleted:
             return "deleted"
         if self.is_unrecovered:
             return "repair"
+        if any(analysis.annotation == RETEST for analysis in self.failure.analyses):
+            return "requested"
         return "retest" if self.failure.is_analysed else "analyse"
 
     @property

@@ -15,7 +15,7 @@ TOO_FEW_SELECTED = "too-few-selected"
 UNSUITABLE = "unsuitable"
 OTHER_GUARD = "other-guard"
 PAUSED = "paused"
-
+WITHDRAWN = "withdrawn"
 # These are also the names of the guards that would deny the fault.
 OPT_IN = "opt-in"
 BLOCKED = "recovery"
@@ -62,6 +62,7 @@ CODE_TEXTS: Mapping[str, str] = {
     TOO_FEW_SELECTED: "the monkey selects only some of the workload's pods, and one exceeds the share of those that "
     "may have a fault (budget.max_percent); ask the platform team to select more, or to set safety.budget.at_least_one",
     UNSUITABLE: "the fault's own checks, or the API server, refused it",
+    WITHDRAWN: "the run was rejected or cancelled while it awaited approval",
     OTHER_GUARD: "a guard from a plug-in denied the fault",
     PAUSED: "failed workloads that have not recovered hold all slots of the budget (safety.budget.concurrent)",
     RECOVERED: "the workload recovered in time",

@@ -332,7 +332,7 @@ def _find_block(attempts: Sequence[Attempt], workload: str, kind: str) -> Attemp
 def _pending_fault(pending: PendingApproval, workload: str) -> PendingFault | None:
     target = pending.fault.target
     roles: dict[str, Role] = dict.fromkeys(pending.restarts, "caller")
-    roles.update(dict.fromkeys(pending.fault.groups, "affected"))
+    roles.update(dict.fromkeys(pending.affected, "affected"))
     roles[target.group or str(target)] = "target"
     if workload not in roles:
         return None

@@ -90,6 +90,7 @@ class Order(Value):
     row: int
     reason: str = ""
     code: Code = Code.OTHER
+    cancels_pause: bool = False
 
 
 class StepProgress(Struct):
@@ -291,7 +292,9 @@ def event_text(event: AuditEvent) -> str:
 def order_of(event: AuditEvent) -> Order:
     """Return the command that an ``ORDERED`` event records."""
     data = OrderData.of(event)
-    return Order(data.order, data.number, event.actor, event.at, event.seq, data.why, data.coded_why.code)
+    return Order(
+        data.order, data.number, event.actor, event.at, event.seq, data.why, data.coded_why.code, data.cancels_pause
+    )
 
 
 def order_text(order: Order) -> str:
@@ -302,6 +305,8 @@ def order_text(order: Order) -> str:
         SKIP: f"skipped step {order.number}",
         REPEAT: f"repeated step {order.number}",
     }
+    if order.cancels_pause:
+        texts[GO_ON] = f"cancelled the pause before step {order.number}"
     return f"{order.by} {texts.get(order.order, 'stopped the game day')}{f': {order.reason}' if order.reason else ''}"
 
 

@@ -16,7 +16,7 @@ from simian_army.core.util.text import span
 from simian_army.core.util.times import format_time
 from simian_army.core.util.values import Value, replace
 from simian_army.results.base.explanation import Advice
-from simian_army.results.base.phrases import monkey_text
+from simian_army.results.base.phrases import monkey_text, workload_names
 
 
 class PendingRun(Value):
@@ -51,6 +51,9 @@ class PendingRun(Value):
             yield "requester", first.requester or "not recorded"
         yield "reason", first.run.reason or "none given"
         yield from self._fault_rows(is_public=is_public)
+        affected = sorted({workload for pending in self.faults for workload in pending.affected})
+        if affected and not is_public:  # a notification may reach a tenant
+            yield "affects", ", ".join(workload_names(affected).values())
         for caller in dict.fromkeys(caller for pending in self.faults for caller in pending.restarts):
             yield "restarts", caller
         if first.run.waiver:

@@ -261,3 +261,17 @@ def test_pause_does_not_stop_resilience_tests(shop: Shop, run: str) -> None:
     assert "is paused" in of_pods
     assert "next on" not in of_pods
     assert "next on" in of_tests
+
+
+def test_shared_period_report_has_causes_and_teams_but_no_local_path(shop, run):
+    page = simian(shop, "report", "--since", "1d", "--format", "html").stdout
+
+    assert "2 workloads: 1 ann, 1 bob" in page
+    assert f"simian analyse {run}" in page
+    assert str(shop.folder) not in page
+
+
+def test_history_of_one_workload_has_only_its_row(shop, run):
+    with visiting(shop) as visitor:
+        assert "shop/two" in visitor.get("/history", workload="shop").text
+        assert "shop/two" not in visitor.get("/history", workload="shop/one").text

@@ -75,7 +75,8 @@ class PendingData(FaultData):
     ``restarts`` names the callers that the approver is asked to let the fault restart. ``is_attended`` is set if
     the fault may be injected only while the command that requested it is running.
     ``needs_operator`` is True if only `simian approve` can approve it. ``requester`` and ``run_reason`` are those of
-    the run's view, for a notification, which has only this event. ``reached`` is as in ``IntentData``.
+    the run's view, for a notification, which has only this event. ``reached`` and ``undisturbed`` are as in
+    ``IntentData``.
     """
 
     at: datetime = time("at")
@@ -88,6 +89,7 @@ class PendingData(FaultData):
     is_silent: bool = flag("silent", optional=True)
     restarts: Sequence[str] = texts("restarts", optional=True)
     reached: Sequence[str] = texts("reached", optional=True)
+    undisturbed: Sequence[str] = texts("undisturbed", optional=True)
     required_probes: Sequence[str] = texts("required_probes", optional=True)
     required_limits: Sequence[RequiredLimits] = values("required_limits", tuple[RequiredLimits, ...], ())
     until: datetime = time("until")
@@ -131,6 +133,7 @@ class IntentData(FaultData):
     - ``callers``: the known callers of a latency, route or partition fault.
     - ``indirect_callers``: the workloads that call those callers, each with the next workload on its path.
     - ``sizes``, ``left_running``, ``memberships``: see ``Fault``.
+    - ``pods``: the name, node and workload of the first pods in the blast radius, until an outcome names them.
     - ``role_labels``: the target's labels that end in ``role``, which tell a primary from its replicas.
     """
 
@@ -176,6 +179,7 @@ class IntentData(FaultData):
     sizes: Mapping[str, int] = values("sizes", dict[str, int], NO_KEYS)
     left_running: Mapping[str, str] = values("left_running", dict[str, str], NO_KEYS)
     memberships: Mapping[str, PriorMembership] = values("memberships", dict[str, PriorMembership], NO_KEYS)
+    pods: Sequence[tuple[str, str, str]] = values("reached_pods", tuple[tuple[str, str, str], ...], ())
     role_labels: Mapping[str, str] = values("role_labels", dict[str, str], NO_KEYS)
 
     @property

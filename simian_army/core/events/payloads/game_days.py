@@ -91,6 +91,7 @@ class OrderData(GameDayData):
     """The payload for a command that a running game day received, such as pause or stop."""
 
     order: str = text("order")
+    cancels_pause: bool = flag("cancels_pause", optional=True)
     coded_why: Reason = coded("why", "order", optional=True)
 
 
