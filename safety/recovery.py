@@ -14,6 +14,7 @@ from simian_army.core.util.text import join_first
 from simian_army.core.util.times import format_time
 from simian_army.core.util.values import Value, replace
 from simian_army.results.base.phrases import workload_names
+from simian_army.results.explain.past_tense import in_past_tense
 from simian_army.safety.blast_radius import harmed_targets
 
 LISTED = 5
@@ -63,7 +64,7 @@ class RecoveryGuard(Value):
             next_step = "review the caller's timeouts and fallbacks, then record the cause"
         else:
             next_step = "check that the workload is healthy, then record the cause of the failure"
-        reason = f"{_describe_runs(blocking)}. To allow faults again, {next_step}"
+        reason = f"{in_past_tense(_describe_runs(blocking))}. To allow faults again, {next_step}"
         return Decision(self.name, allowed=False, reason=reason, fix=fix)
 
 

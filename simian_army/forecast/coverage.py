@@ -237,7 +237,7 @@ class CoverageTable(Value):
             return Cell("denied", f"{decision.guard}: {explain(decision)}")
         denial = self._latest_denial(group_label(candidate.workload), fault)
         if denial and not denial.is_temporary:
-            return Cell("denied", denial.reason, at=denial.at)
+            return Cell("denied", f"{denial.reason} (on {format_time(denial.at, TimeForm.DATE)})", at=denial.at)
         if denial and not target:  # the guards cannot be checked again, and even a budget can deny a drain forever
             return Cell("never run", _describe(denial), at=denial.at)
         return Cell("never run", f"monkey {monkey.name} is in dry-run mode" if self.context.is_dry_run(monkey) else "")

@@ -133,7 +133,7 @@ def test_outdated_result_is_not_shown_as_a_pass(shop: Shop, visitor: Visitor) ->
     text = visitor.get("/workload", id=WEB).text
 
     assert "pod-evict outdated" in text
-    assert "passed on revision 1" in text
+    assert "on revision 1; the current revision is 2" in text
     assert "Passed" not in text
 
 

@@ -62,7 +62,7 @@ def test_preview_confirm_and_revert(shop: Shop, agent: bool) -> None:
         assert replicas(shop) == 3
         assert "Already running" in confirm(visitor, previewed).text
 
-        active = page_with(visitor, "Running: scale-down")
+        active = page_with(visitor, "Fault active")
         assert "Parameters: to=3" in active.text
         assert "Parameters: to=3" in visitor.get().text
         visitor.post(active.buttons["Stop this"])
@@ -152,7 +152,8 @@ def test_waiver_lifts_the_cooldown(shop: Shop) -> None:
     with visiting(shop) as visitor:
         assert "waive cooldown" in preview(visitor, fault="pod-delete").text
         confirm(visitor, preview(visitor, fault="pod-delete", **{"waive-cooldown": "on", "waiver-reason": "a drill"}))
-        page_with(visitor, "Ada (console) waived cooldown: a drill")
+        until("the result", lambda: len(events(shop, Phase.JUDGED)) == 2, 60)
+        assert "waived cooldown: a drill" in visitor.get("/report", run=events(shop, Phase.INTENDED)[-1].run).text
 
 
 @with_and_without_agent

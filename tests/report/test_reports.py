@@ -499,7 +499,7 @@ def test_a_period_says_which_failures_wait_for_somebody(ledger: SqlLedger) -> No
     assert "| shop/web | pod-failure: failed. " in write(report, Format.MARKDOWN)
     first, _ = report.workloads[0].problems
     assert first.retest.startswith("2026-03-04: failed. ")
-    assert "3 of 4 are ready" in first.retest
+    assert "3 of 4 were ready" in first.retest
 
 
 @pytest.mark.parametrize(

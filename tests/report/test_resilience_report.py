@@ -113,7 +113,7 @@ def test_tenants_text_stays_text():
     plain, hostile = (write(report_of(each), Format.HTML) for each in (TESTS, HOSTILE_TESTS))
     assert Tags(hostile).tags <= Tags(plain).tags
     assert all(target.startswith("#") for target in re.findall(r'href="([^"]*)"', hostile))
-    assert (hostile.count("<script"), Tags(hostile).active, "\u202e" in hostile) == (1, {"href"}, False)
+    assert (hostile.count("<script"), Tags(hostile).active, "\u202e" in hostile) == (1, set(), False)
     markdown = re.sub(r"(?ms)^(```+)[a-z]+$.*?^\1$", "", write(report_of(HOSTILE_TESTS), Format.MARKDOWN))
     assert not re.search(r"(?m)(?<!\\)<img|(?<!\\)\]\(|^# f|@ann", markdown)
     assert HOSTILE[:10] in "".join(cases(report_of(HOSTILE_TESTS)))

@@ -6,7 +6,7 @@ A failure shows as soon as it is certain. Every other result waits until the run
 from __future__ import annotations
 
 from collections.abc import Iterable, Mapping, Sequence
-from datetime import datetime
+from datetime import datetime, timedelta
 from enum import StrEnum
 from functools import cached_property
 
@@ -19,13 +19,14 @@ from simian_army.core.events.payloads.fields import NO_TIME
 from simian_army.core.events.payloads.fleet import HaltData, RequestData
 from simian_army.core.events.payloads.results import AnalysisData, OutcomeData
 from simian_army.core.model.reasons import Code
+from simian_army.core.util.printed_commands import simian
 from simian_army.core.util.text import join_first
 from simian_army.core.util.values import Value, replace
 from simian_army.results.base.advice import to_check_faults
 from simian_army.results.base.authors import author_of
 from simian_army.results.base.explanation import Advice, Explanation
 from simian_army.results.base.phrases import name_list
-from simian_army.results.base.result import Result, as_untested, result, sentence
+from simian_army.results.base.result import REFUSED, Result, as_untested, result, sentence
 from simian_army.results.base.run_record import FaultRecord, RunRecord, read_record
 from simian_army.results.base.workload_rows import WorkloadRow
 from simian_army.results.explain.fault_results import fault_result
@@ -38,6 +39,10 @@ from simian_army.results.runs.run_results import run_result
 
 NAMED = 3
 """How many faults or retests a sentence names."""
+
+
+FRESH_DENIAL = timedelta(minutes=5)
+"""How long a denial's stored remedy is offered. After that, someone may have applied it, so `simian why` is."""
 
 
 class RunStage(StrEnum):
@@ -206,6 +211,13 @@ class RunView(Value, dict=True):
         is_known = alone.stage is RunStage.FINISHED or found.kind == "failed"
         return FaultView(fault, alone.stage, found if is_known else None)
 
+    def _without_old_remedies(self, found: Result) -> Result:
+        denied = self.record.summary.denied
+        if found.state != REFUSED or not denied or self.now - self.events[-1].at < FRESH_DENIAL:
+            return found
+        step = Advice("To see what the guards decide now, run", simian("why {}", denied[0].group or denied[0].name))
+        return replace(found, explanation=replace(found.explanation, next=(step,)))
+
     def _with_fixed_rows(self, found: Result) -> Result:
         """Mark the rows whose failures have been closed, and remove the next steps that only they needed."""
         fixed = [row for row in found.table if self._closing_runs.get(row.workload)]
@@ -217,7 +229,7 @@ class RunView(Value, dict=True):
 
     def _amend(self, found: Result) -> Result:
         """Add what no outcome stores: that failures have been closed, or that the run was never completed."""
-        found = self._with_fixed_rows(found)
+        found = self._with_fixed_rows(self._without_old_remedies(found))
         if found.kind == "failed" and self.closed_by:
             closed = _closed_note(self.closed_by)
             return replace(found, explanation=replace(found.explanation, next=())).with_later(closed)

@@ -2,6 +2,7 @@
 
 import re
 from collections.abc import Callable, Iterator
+from datetime import timedelta
 from typing import NamedTuple
 
 import pytest
@@ -85,9 +86,11 @@ def weakness(shop):
 
 
 def disruption_budget(shop):
-    shop.configure(EVICT_PODS)
+    shop.configure(EVICT_PODS, safety="min_age: 0s")
+    shop.clock.off = -timedelta(minutes=10)
     with shop.app() as app:
         run_monkey(app, "pods", only="shop/Deployment/checkout")
+    shop.clock.off = timedelta(0)
     yield ""
     shop.change("PodDisruptionBudget", "checkout", {"spec": {"minAvailable": 1}})
     assert shop.server.settle(BUSY)
@@ -114,7 +117,7 @@ STATES = (
     State(failure, "shop/web", ("record the cause", "✗ Failing", "1 failing", "not analysed\\b(?! yet)")),
     State(weakness, "shop/web", ("open weakness", "✗ Failing", "1 failing")),
     State(disruption_budget, "shop/checkout", ("- Denied", "patch poddisruptionbudget", "not eligible")),
-    State(missing_consent, "shop/search", ("- Not opted in", f"label deployment search {OPT_IN}")),
+    State(missing_consent, "shop/search", ("- Not opted in", "kubectl [^:]*label deployment search")),
     State(halt, "shop/web", ("is halted", "simian resume")),
 )
 
