@@ -78,7 +78,8 @@ class MonkeyBudget(Section):
         default=None, description="Maximum number of faults started within 24 hours. `1/3` means one every 3 days."
     )
     per_group: Limit = Field(
-        default=None, description="Maximum number of active faults in one group (a workload or an Auto Scaling group)."
+        default=None,
+        description="Maximum number of faults in one workload or Auto Scaling group that have no verdict yet.",
     )
     per_namespace: Limit = Field(default=None, description="Maximum number of active faults in one namespace.")
     per_node: Limit = Field(default=None, description="Maximum number of active faults on one node.")

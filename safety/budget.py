@@ -227,7 +227,7 @@ class Limits(Value):
         concurrent: faults active at the same time.
         per_hour: faults started in the last hour.
         per_day: faults started in the last 24 hours, or in a longer period for rates such as one every 3 days.
-        per_group: faults active at the same time in one group.
+        per_group: faults in one group that are active, or whose verdict is not stored yet.
         per_namespace: faults active at the same time in one namespace.
         per_node: faults active at the same time on one node.
         per_zone: faults active at the same time in one zone.
@@ -317,7 +317,9 @@ class BudgetCounter(Value):
         limits = self.limits
         target = self.scene.fault.target
         if limits.per_group is not None:
-            group = in_group(self.scene, self._open)
+            # Until its verdict is stored, a fault may yet fail, and block the group.
+            unjudged = [each for each in self.spent if each.awaits_verdict(self.scene.now)]
+            group = in_group(self.scene, [*self._open, *unjudged])
             yield self._count_open("per_group", f" {in_place(target)}", group, limits.per_group)
         if limits.per_namespace is not None:
             yield self._count_namespace(limits.per_namespace)
@@ -797,7 +799,12 @@ def in_place(target: Target) -> Place:
 
 def _state(faults: Sequence[Attempt]) -> str:
     """Return the word for open faults. A failed eviction is over, although its workload has not recovered."""
-    states = {"awaiting recovery" if attempt.is_unrecovered else "active" for attempt in faults}
+    states = set[str]()
+    for attempt in faults:
+        if attempt.is_unrecovered:
+            states.add("awaiting recovery")
+        else:
+            states.add("active" if attempt.open else "awaiting a verdict")
     return " or ".join(sorted(states)) or "active"
 
 

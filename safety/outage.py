@@ -48,7 +48,7 @@ class OutageGuard(Value):
             return
         own = set(map(group_label, harmed_targets(scene)))
         guarded = _covered_with(scene.journeys, scene.fault.target.group) if scene.is_outage else set()
-        for other in filter(_is_unfinished, scene.recent):
+        for other in (attempt for attempt in scene.recent if _is_unfinished(attempt, scene)):
             shared = guarded.intersection((other.group or other.name, *other.groups))
             if self.are_outages.get(other.kind):
                 shared |= own & _covered_with(scene.journeys, other.group)
@@ -82,8 +82,8 @@ def _journey_refusals(scene: Scene) -> Iterator[Refusal]:
         yield Refusal("measuring is off, so nothing would end the outage when users notice it", fix)
 
 
-def _is_unfinished(attempt: Attempt) -> bool:
-    return attempt.open and not attempt.is_test
+def _is_unfinished(attempt: Attempt, scene: Scene) -> bool:
+    return (attempt.open or attempt.awaits_verdict(scene.now)) and not attempt.is_test
 
 
 def _covering(journeys: Sequence[JourneyReach], workload: str) -> list[JourneyReach]:

@@ -76,7 +76,9 @@ class SimulatedLedger(Struct):
                 continue  # no guard counts finished tests
             ends = deadlines.get((attempt.run, attempt.target))
             needs_repair = attempt.phase is Phase.STUCK or attempt.is_unrecovered
-            if not attempt.open or needs_repair or ends is None:
+            if attempt.verdict_due:  # it usually comes much sooner
+                self._past.append(replace(attempt, verdict_due=min(attempt.verdict_due, self.now + WHOLE)))
+            elif not attempt.open or needs_repair or ends is None:
                 self._past.append(attempt)
             elif attempt.is_test:
                 ends = min(ends, self._expected_end(attempt))

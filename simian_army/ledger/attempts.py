@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 from collections.abc import Mapping, Sequence
-from datetime import UTC, datetime
+from datetime import UTC, datetime, timedelta
 from threading import Lock
 from typing import Any
 
@@ -17,7 +17,7 @@ from simian_army.core.events.severity import is_bad_outcome
 from simian_army.core.model.entities import Halt
 from simian_army.core.util.values import replace
 from simian_army.ledger.database import Connection, Row
-from simian_army.ledger.fault_tables import FaultKey, read_open_faults, stopped_groups
+from simian_army.ledger.fault_tables import FaultKey, find_unjudged, read_open_faults, stopped_groups
 from simian_army.ledger.head import Head
 from simian_army.ledger.lost_rows import has_row
 from simian_army.ledger.rows import from_row, read_attempt_data, to_phase, to_timestamp
@@ -28,6 +28,9 @@ MOST_KEPT = 5_000
 
 Above this limit, older entries may be evicted. Each entry uses about 0.5 kB of memory.
 """
+
+MEASURING = timedelta(minutes=5)
+"""How long a run may measure beyond its recovery limits. A dead process must not block a workload for ever."""
 
 _PAGE = 500  # rows per batch
 _NOTHING_READ = Head(0, "")
@@ -86,7 +89,8 @@ class FaultHistory(Struct):
         stops = [*blocked_by_unknown_events(connection), *stopped_groups(connection)]
         with self.lock:  # queried from several threads
             self._update(connection, since)
-            if not stops:
+            awaited = _find_awaited_verdicts(connection)
+            if not (stops or awaited):
                 return [fault for fault in self.faults.values() if fault.open or fault.at >= since]
             found = self._since(since)
         seqs: dict[FaultKey, int] = {(fault.run, fault.target): seq for seq, fault in found.items()}
@@ -94,6 +98,7 @@ class FaultHistory(Struct):
         stopped = {seqs.get((row["run"], row["target"])) or int(row["seq"]): stop for row, stop in stops}
         found |= self._read(connection, [seq for seq in stopped if seq not in found])
         found |= {seq: replace(found[seq], stopped=stop) for seq, stop in stopped.items()}
+        found |= {seq: replace(found[seq], verdict_due=due) for seq, due in awaited.items() if seq in found}
         return [found[seq] for seq in sorted(found)]
 
     def _update(self, connection: Connection, since: datetime) -> None:
@@ -174,6 +179,17 @@ class FaultHistory(Struct):
             is_restart=data.is_restart,
             is_retest=data.is_retest,
         )
+
+
+def _find_awaited_verdicts(connection: Connection) -> dict[int, datetime]:
+    """Return when the verdict of each ended fault is due, if it is missing, by the row of its INTENDED event."""
+    due = dict[int, datetime]()
+    for intent, end in find_unjudged(connection):
+        if end and end.phase in ENDS:
+            data = IntentData.of(intent)
+            limits = 2 if data.reads_counters else 1  # counters have the limit again after the recovery
+            due[intent.seq] = end.at + limits * timedelta(seconds=data.recovery_limit or 0) + MEASURING
+    return due
 
 
 def _find_stuck_since(connection: Connection) -> Mapping[FaultKey, datetime]:

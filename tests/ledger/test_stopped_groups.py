@@ -176,3 +176,15 @@ def test_unknown_outcome_stays_blocked_when_another_workload_is_analysed(place: 
     with opened(place) as ledger:
         ledger.append(begun(), note(Phase.CLOSED, target="a"), judged("from a later release"), analysis)
         assert [attempt.blocked for attempt in stopped(ledger)] == [("g",)]
+
+
+def test_ended_fault_awaits_its_verdict_until_that_is_stored(place: Place) -> None:
+    def awaited() -> list[str]:
+        return [attempt.target for attempt in ledger.attempts(LONG_AGO) if attempt.verdict_due]
+
+    with opened(place) as ledger:
+        ledger.append(begun("ended"), begun("active"), intent("restarted caller"))
+        ledger.append(note(Phase.CLOSED, target="ended"), note(Phase.CLOSED, target="restarted caller"))
+        assert awaited() == ["ended"]
+        ledger.append(judged("clean", "ended"))
+        assert awaited() == []

@@ -280,3 +280,17 @@ def test_workload_that_is_a_pod_short_needs_no_other_setting(ready: int, change:
     verdict = check(Limits(max_percent=34), peers=TEN_PODS[:2], health=health)
     assert verdict.fix
     assert verdict.fix.change == change
+
+
+@pytest.mark.parametrize(
+    ("limits", "group", "due_in", "is_allowed"),
+    [
+        pytest.param(Limits(per_group=1), WEB, SECOND, False, id="the same workload"),
+        pytest.param(Limits(per_group=1), WEB, -SECOND, True, id="the verdict is overdue"),
+        pytest.param(Limits(per_group=1), "shop/Deployment/api", SECOND, True, id="another workload"),
+        pytest.param(Limits(concurrent=1, max_percent=10), WEB, SECOND, True, id="other limits"),
+    ],
+)
+def test_ended_fault_counts_in_its_group_until_its_verdict(limits, group, due_in, is_allowed):
+    ended = replace(attempt("uid-x", group, HOUR, Phase.CLOSED), verdict_due=NOW + due_in)
+    assert check(limits, ended).allowed is is_allowed

@@ -60,6 +60,8 @@ class Attempt(PublicValue):
     - ``is_restart``: True for an eviction that restarts a caller of a latency fault in the same run.
     - ``is_retest``: True for the fault of a retest that a workload's owner requested.
     - ``is_rehearsed``: True for the fault of an earlier step in a game day's dry run, which never happened.
+    - ``verdict_due``: set if the fault has ended, but its verdict is not stored yet. After that time, no process is
+      likely to be working on it.
     - ``is_unrecovered``: True for a momentary fault, such as an eviction, that failed and is still open because its
       workload has not recovered. It is no longer active, but counts against the budget as if it were.
     """
@@ -85,6 +87,7 @@ class Attempt(PublicValue):
     is_rehearsed: bool = False
     is_unrecovered: bool = False
     is_retest: bool = False
+    verdict_due: datetime | None = None
 
     @property
     def blocked(self) -> tuple[str, ...]:
@@ -100,6 +103,10 @@ class Attempt(PublicValue):
     def to_analyse(self) -> tuple[str, ...]:
         """The workloads whose analysis would end this fault's block."""
         return (self.stopped and self.stopped.to_analyse) or self.blocked
+
+    def awaits_verdict(self, now: datetime) -> bool:
+        """Return True if the fault has ended, but may yet fail."""
+        return self.verdict_due is not None and now < self.verdict_due
 
     def blocks(self, group: str, kind: str) -> bool:
         """Return True if this fault's failure blocks a fault of this kind on a group, or on the target with this ID.
