@@ -124,6 +124,7 @@ def read_faults(
             fault = PastFault(OutcomeData.of(event).fault, event.run, days_ago, outcome, seconds, steady_state)
             fault = replace(fault, date=event.at.date().isoformat())
             members = results[group].members if results else ()
+            fault = replace(fault, qualifier=results[group].shown_qualifier if results else "")
             if evidence := OutcomeData.of(event).evidence:
                 fault = _with_real_requests(fault, group, evidence)
             faults[key] = replace(fault, members=members, broke_caller=bool(members) and has_failed_caller)

@@ -41,7 +41,7 @@ from simian_army.features.gameday.suggested_steps import (
 )
 from simian_army.forecast.why import MonkeyAnswer, WhyReport
 from simian_army.platforms.kubernetes.facts import uses
-from simian_army.results.base.result import REFUSED
+from simian_army.results.base.result import REFUSED, qualified
 from simian_army.safety.budget import BudgetGuard
 from simian_army.safety.halt import HaltGuard
 from simian_army.safety.quorum import QuorumGuard
@@ -339,7 +339,7 @@ def _what_is_known(suggested: SuggestedStep, faults: Sequence[PastFault], findin
     past = latest_outcomes(faults).get(suggested.step.fault)
     tested = "Never tested."
     if past:
-        ended = "The last test passed" if past.outcome == "clean" else "The last test failed"
+        ended = qualified("The last test passed", past.qualifier) if past.outcome == "clean" else "The last test failed"
         tested = f"{ended} {age(timedelta(days=past.days))} ago (run {past.run})."
     foretold = [finding.problem for finding in findings if finding.rule in RELATED.get(suggested.step.fault, ())]
     return " ".join([tested, *(f"`simian conform` reports: {detail}." for detail in foretold)])

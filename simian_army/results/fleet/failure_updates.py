@@ -82,7 +82,7 @@ def _closure(failed: AuditEvent, workload: str, event: AuditEvent) -> FailureUpd
 
     retests = workload_results(event)[workload].retests or ()
     raised_limits = next((f", but {each.reason}" for each in retests if _has_caveat(each, failed.run)), "")
-    note = sentence(f"the workload passed the {OutcomeData.of(event).fault} fault of run {event.run}{raised_limits}")
+    note = sentence(f"the workload withstood the {OutcomeData.of(event).fault} fault of run {event.run}{raised_limits}")
     return FailureUpdate(workload, failed, event, "passed", Explanation(headline, notes=(note,)))
 
 

@@ -49,7 +49,10 @@ def test_the_suggested_day_runs_to_its_end(shop: Shop) -> None:
     assert day.returncode == 0, day.stdout
 
     assert run_simian("suggest", "shop/web", "--output", "day.yaml", cwd=shop.folder).returncode == 2, "it is kept"
-    assert re.search(r"The last test passed \d+ (s|min) ago", run_simian("suggest", "shop/web", cwd=shop.folder).stdout)
+    assert re.search(
+        r"The last test passed \(unmeasured\) \d+ (s|min) ago",
+        run_simian("suggest", "shop/web", cwd=shop.folder).stdout,
+    )
 
 
 def test_a_workload_of_which_no_pod_may_be_missing_gets_three_steps_too(shop: Shop) -> None:

@@ -259,6 +259,7 @@ class PastFault(Value):
     - ``lost``: how many requests to the workload, its callers or a configured probe failed.
     - ``members``: the StatefulSet pods that it lost, by role or name. ``broke_caller``: that loss failed a caller.
     - ``is_closed``: that failure, or its own, is no longer open. ``last_retest``: why the latest retest did not count.
+    - ``qualifier``: what its pass leaves unproven, such as ``unmeasured``.
     """
 
     kind: str
@@ -275,6 +276,7 @@ class PastFault(Value):
     is_closed: bool = False
     last_retest: str = ""
     date: str = ""
+    qualifier: str = ""
 
 
 class History(Value):
