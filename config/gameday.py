@@ -297,7 +297,7 @@ def _check_alerts(step: StepSection, known: KnownNames) -> Iterator[tuple[str, s
 
 
 def _step(step: StepSection, game_day: GameDay, known: KnownNames) -> Step:
-    has_probe = has_http_probe((*game_day.steady_state, *step.steady_state))
+    probes = (*game_day.steady_state, *step.steady_state)
     # Failing test requests would end the fault before its alert could fire.
     is_silent = any(probe.fires_within for probe in step.steady_state) and not step.traffic
     return Step(
@@ -315,7 +315,8 @@ def _step(step: StepSection, game_day: GameDay, known: KnownNames) -> Step:
         measures=MeasureOptions(
             traffic=bool(step.traffic),
             restart_callers=step.restart_callers,
-            game_day_probe=has_probe,
+            game_day_probe=has_http_probe(probes),
+            has_probe=any(not probe.tolerated for probe in probes),
             is_silent=is_silent,
         ),
         is_measured=step.traffic is not False and not is_silent,

@@ -131,6 +131,7 @@ class MonkeySection(Section):
             callers=has_callers if self.callers is None else self.callers,
             restart_callers=self.restart_callers,
             monkey_probe=has_http_probe(self.steady_state),
+            has_probe=self.judge is not None or any(not probe.tolerated for probe in self.steady_state),
         )
 
     @field_validator("stages", "segment", "approval", "announce", "each_group", "judge", mode="before")

@@ -37,7 +37,10 @@ from simian_army.safety.halts.reader import Interruption
 from simian_army.scheduler.monkeys import Monkeys
 
 if TYPE_CHECKING:
+    from collections.abc import Collection
+
     from simian_army.config.schema import Settings
+    from simian_army.core.evidence.service_outages import EmptyService
     from simian_army.core.model.entities import Fault, Target
     from simian_army.core.model.journeys import JourneyReach
     from simian_army.core.model.reasons import Reason
@@ -154,12 +157,15 @@ def build_fleet(
             reads_counters=partial(_reads_counters, settings),
             find_traffic=partial(_find_traffic, context, platforms),
             find_pod_traffic=partial(_find_pod_traffic, context, platforms),
+            find_empty_service=partial(_find_empty_service, context, platforms),
+            find_blind_spot=lambda *arguments: _find_blind_spot(fleet, *arguments),
             publish=_findings_publisher(context, platforms, monkeys.by_name),
             monkeys=monkeys.by_name,
             cluster_uid=settings.platforms.cluster_uid,
             stopping=stopping,
         )
-        yield Fleet(context, connected, monkeys, engine_context, caller_search)
+        fleet = Fleet(context, connected, monkeys, engine_context, caller_search)
+        yield fleet
 
 
 def _measuring(
@@ -223,6 +229,19 @@ def _find_pod_traffic(
     cluster = kubernetes_of(platforms)
     maximum = context.loaded.settings.safety.max_tolerance
     return find_pod_traffic(cluster, context.clock, pod, maximum) if cluster else ()
+
+
+def _find_empty_service(context: Context, platforms: Mapping[str, Platform], workload: str) -> EmptyService | None:
+    from simian_army.app.empty_services import find_empty_service
+
+    cluster = kubernetes_of(platforms)
+    return find_empty_service(cluster, context.loaded.settings.safety.max_tolerance, workload) if cluster else None
+
+
+def _find_blind_spot(fleet: Fleet, monkey: ConfiguredMonkey, fault: Fault, responding: Collection[str] | None) -> str:
+    from simian_army.app.blind_spots import find_blind_spot  # loads the HTTP client
+
+    return find_blind_spot(fleet, monkey, fault, responding)
 
 
 def _find_unmeasured(

@@ -7,7 +7,7 @@ Code that only selects targets takes a ``SelectContext``, and code that only che
 from __future__ import annotations
 
 import threading
-from collections.abc import Callable, Mapping, Sequence
+from collections.abc import Callable, Collection, Mapping, Sequence
 from dataclasses import dataclass, field
 from datetime import datetime, timedelta
 
@@ -71,6 +71,8 @@ class CheckContext(FleetContext):
     - ``find_callers`` returns the workloads that call these Services, or a Service in front of these pods.
     - ``find_journeys`` returns the configured journeys, each with the workloads that it covers.
     - ``find_unmeasured`` returns the callers that no route would measure, and why, given a check of a pod's opt-in.
+    - ``find_blind_spot`` returns why nothing would measure a fault's clients; empty if something would. Once the
+      baseline was sent, it is given the workloads whose routes succeeded.
     - ``find_annotation_problems`` describes the ignored annotations of each of these Kubernetes workloads.
     - ``stop_command`` returns the kubectl command with which a target's owners can stop a fault, given the fault's
       duration and deadline.
@@ -87,6 +89,7 @@ class CheckContext(FleetContext):
     find_callers: Callable[[Sequence[Target]], Callers] = lambda _targets: Callers()
     find_journeys: Callable[[], Sequence[JourneyReach]] = tuple
     find_unmeasured: Callable[[CallPaths, Callable[[Target], bool]], Mapping[str, Reason]] = lambda *_: {}
+    find_blind_spot: Callable[[ConfiguredMonkey, Fault, Collection[str] | None], str] = lambda *_: ""
     find_annotation_problems: Callable[[Sequence[str]], Mapping[str, Sequence[str]]] = lambda _groups: {}
     stop_command: Callable[[Target, timedelta, datetime], str] = lambda _target, _hold, _deadline: ""
     assumed_faults: Sequence[Attempt] = ()

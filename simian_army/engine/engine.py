@@ -190,7 +190,7 @@ class Engine(Value):
         After the baseline, ``responding`` names the callers whose routes succeeded.
         """
         checked = check_fault(self.context, monkey, fault, neighbours)
-        checked = prepare_fault(self.context, monkey, checked)
+        checked = prepare_fault(self.context, monkey, checked, responding)
         checked = add_notes(self.context, monkey, checked)
         if not (checked.taken and self.plan):
             return checked
@@ -247,8 +247,7 @@ class Engine(Value):
             if missing := self.fault_holder.evidence.measurements.find_missing_probe(run, fault.target.id):
                 return checked.denied("retest", UNMEASURED_RETEST.format(missing))
             if has_waited:  # meanwhile an owner may have opted out, or a pod may have failed
-                routes = self.fault_holder.evidence.measurements.routes(run.id, fault.target.id)
-                responding = {name for route in routes for name in route.source.workloads}
+                responding = self.fault_holder.evidence.measurements.responding(run.id, fault.target.id)
                 rechecked = check(replace(fault, undo=None), responding)
                 checked = replace(rechecked, approved=checked.approved)
             return self._record_and_inject(run, checked) if checked.taken else checked

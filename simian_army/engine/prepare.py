@@ -5,7 +5,7 @@ This is step 5 of a monkey's run (see ``engine.py``).
 
 from __future__ import annotations
 
-from collections.abc import Mapping, Sequence
+from collections.abc import Collection, Mapping, Sequence
 from datetime import timedelta
 
 from simian_army.core.model.callers import with_callers
@@ -24,15 +24,19 @@ from simian_army.engine.context import CheckContext
 from simian_army.engine.memberships import read_memberships
 from simian_army.engine.model import CheckedFault, permission_fix
 from simian_army.engine.observe import shutdown_limit
+from simian_army.engine.witnesses import check_witnesses
 
 UNKNOWN = Health(None, 0, 0, "unknown")
 
 
-def prepare_fault(context: CheckContext, monkey: ConfiguredMonkey, checked: CheckedFault) -> CheckedFault:
+def prepare_fault(
+    context: CheckContext, monkey: ConfiguredMonkey, checked: CheckedFault, responding: Collection[str] | None = None
+) -> CheckedFault:
     """Prepare an allowed fault for injection, without changing the target.
 
     Return a copy of ``checked`` with the undo data, any warnings, and snapshots of the workloads that must recover. A
-    fault that was already denied is returned unchanged.
+    fault that was already denied is returned unchanged. After the baseline, ``responding`` names the workloads whose
+    routes succeeded.
     """
     if not checked.taken or checked.scene is None:
         return checked
@@ -46,6 +50,8 @@ def prepare_fault(context: CheckContext, monkey: ConfiguredMonkey, checked: Chec
         fault = replace(fault, target=with_workloads(fault.target, disturbed), groups=tuple(groups))
         fault = replace(fault, undo=context.kinds[fault.kind].prepare(fault))
         fault = replace(fault, shutdown_limit=shutdown_limit(context, fault))
+        if unseen := check_witnesses(context, monkey, fault, responding):
+            return replace(checked, fault=fault).denied(unseen.guard, unseen.reason, fix=unseen.fix)
         known = {fault.target.group: scene.health, **groups}
         fault = replace(fault, memberships=read_memberships(context, monkey, fault, known))
         if fault.is_test and (plan_tests := context.kinds.options[fault.kind].plan_tests):

@@ -31,6 +31,7 @@ from simian_army.engine.decisions.guards import Guards, ask_guards, denials
 from simian_army.engine.model import CheckedFault, Neighbours
 from simian_army.engine.prepare import with_reach
 from simian_army.engine.screen import OPT_IN
+from simian_army.engine.witnesses import check_witnesses
 from simian_army.extensions.restarts.measurable import no_callers_denial, route_denials
 from simian_army.extensions.restarts.plan import eviction_denials, running_callers
 from simian_army.platforms.kubernetes.settings import SANDBOX
@@ -91,9 +92,8 @@ def find_needs(context: CheckContext, monkey: ConfiguredMonkey, neighbours: Neig
             context.kinds[fault.kind].prepare(with_reach(scene))  # it changes nothing
         except (Refused, PlatformError) as error:
             needs += _error_needs(error, fault, needs)
-    if context.kinds.options[fault.kind].is_latency and monkey.measures.callers:
-        with suppress(PlatformError):
-            needs += _measuring_needs(context, labelled, monkey, scene)
+    with suppress(PlatformError):
+        needs += _witness_needs(context, labelled, monkey, scene)
     return _in_order(needs)
 
 
@@ -238,7 +238,20 @@ def _with_change(kind: NeedKind, why: str, target: Target, decision: Decision) -
     return Need(kind, f"{why}; {text}" if text else why, command=change.change.removeprefix(f"{text}: "))
 
 
-# --- callers of a latency fault
+# --- callers that must be measured
+
+
+def _witness_needs(context: CheckContext, labelled: CheckContext, monkey: ConfiguredMonkey, scene: Scene) -> list[Need]:
+    """Return what it takes to see a fault's harm. If labels and annotations are not enough, add the denial."""
+    unseen = check_witnesses(context, monkey, with_reach(scene))
+    is_measured_delay = context.kinds.options[scene.fault.kind].is_latency and monkey.measures.callers
+    needs = list[Need]()
+    if is_measured_delay or (unseen and scene.callers.members):
+        needs += _measuring_needs(context, labelled, monkey, scene)
+    kinds = {need.kind for need in needs}
+    if unseen and ("note" in kinds or kinds.isdisjoint(("label", "annotation"))):
+        needs += _guard_needs(scene.fault.target, [unseen])
+    return needs
 
 
 def _measuring_needs(

@@ -32,6 +32,7 @@ from simian_army.engine.partial_drains import choose_evictions
 from simian_army.engine.prepare import scene_warnings
 from simian_army.engine.screen import affects, screen_targets
 from simian_army.engine.select import new_run
+from simian_army.engine.witnesses import check_witnesses
 from simian_army.extensions.restarts.plan import plan_restarts
 from simian_army.forecast.ledger import WHOLE, SimulatedFault, SimulatedLedger
 from simian_army.forecast.selection_checks import DryRunCheck, mode_checks, pace_checks
@@ -268,7 +269,10 @@ class WhyReport:
         warnings: Sequence[str] = ()
         if not simulated_ledger.holder(target.id):  # the target has no active fault
             called = with_callers(fault.target, scene.callers.members)
-            refusals, warnings = _prepare(context, replace(fault, target=called, others=scene.blast_radius or ()))
+            reaching = replace(fault, target=called, others=scene.blast_radius or ())
+            refusals, warnings = _prepare(context, reaching)
+            if not refusals and (unseen := check_witnesses(context, monkey, reaching)):
+                refusals.append(unseen)
         warnings = (*warnings, *scene.callers.explanations, *scene_warnings(scene))
         if restarts := plan_restarts(context, monkey, scene):
             warnings = (*warnings, *restarts.warnings)

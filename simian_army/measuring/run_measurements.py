@@ -28,6 +28,7 @@ from simian_army.core.events.payloads.faults import IntentData
 from simian_army.core.events.payloads.results import OutcomeData, SteadyStateData
 from simian_army.core.events.severity import BAD, INCONCLUSIVE, is_bad_outcome
 from simian_army.core.evidence.fault_evidence import ProbeEvidence
+from simian_army.core.evidence.service_outages import FindEmptyService
 from simian_army.core.fault_options import FaultKinds
 from simian_army.core.model.entities import Fault, Target
 from simian_army.core.model.proxy_faults import CallerExposure, ProxyPodFault
@@ -172,6 +173,7 @@ class MeasureContext:
     - ``find_traffic``: given the targets that a fault affects, returns the destinations for test requests, or the
       reasons why requests cannot be sent.
     - ``find_pod_traffic``: the same for a pod that is cut off from a dependency, and for a sibling.
+    - ``find_empty_service``: returns a workload's Service that has no ready pod, if there is one.
     - ``stream_type``: sends a route's requests, and ``executor`` runs other background work. Simulations replace both.
     """
 
@@ -184,6 +186,7 @@ class MeasureContext:
     comparisons: Mapping[str, Callable[[], GroupComparison]] = dataclasses.field(default_factory=dict)
     find_traffic: Callable[[Sequence[Target]], Iterable[RequestSource | Reason]] = lambda _affected: ()
     find_pod_traffic: Callable[[Target], Iterable[RequestSource | Reason]] = lambda _pod: ()
+    find_empty_service: FindEmptyService = lambda _workload: None
     stream_type: type[RequestStream] = RequestStream
     executor: Executor = dataclasses.field(default_factory=Executor)
 
@@ -381,6 +384,14 @@ class RunMeasurements(Struct):
         """Return a fault's ``MeasuredRun.routes`` while its run is being measured."""
         run = self._runs.get(run_id)
         return run.routes(target) if run else []
+
+    def responding(self, run_id: str, target: str) -> set[str]:
+        """Return the workloads that get requests during a fault, directly or not. A probe adds the empty name."""
+        run = self._runs.get(run_id)
+        streams = list(run.record.streams.items()) if run else []
+        own = [stream for name, stream in streams if run and target in run.record.causes.get(name, ())]
+        routes = [*self.routes(run_id, target), *(stream for stream in own if stream.source.unit != "connections")]
+        return {name for route in routes for name in route.source.workloads}
 
     def note(self, held: HeldFault, milestone: Milestone, at: float | None = None) -> None:
         """Record that a fault has reached a milestone, now or at this Unix time. This does not block."""

@@ -13,6 +13,7 @@ from simian_army.core.evidence.packets import PacketEvidence
 from simian_army.core.evidence.pass_criteria import PassCriteria
 from simian_army.core.evidence.real_work import UserRequests, WorkerProgress
 from simian_army.core.evidence.restart_problems import LastChange, RestartProblem, Symptom
+from simian_army.core.evidence.service_outages import ServiceOutage
 from simian_army.core.model.reasons import Code, Reason
 from simian_army.core.util.values import replace
 from simian_army.faults.pass_criteria import NODE_LOSS, POD_LOSS, pressure
@@ -54,6 +55,7 @@ EXAMPLES = {
     "later_harm": (evidence(later_harm="errors rose"), "failed"),
     "crash": (evidence(workload(crashed=True)), "failed"),
     "outage": (evidence(probes=(route(state="broken"),)), "failed"),
+    "empty_service": (evidence(workload(outage=ServiceOutage("shop/web", 100, 20)), probes=()), "failed"),
     "not_reverted": (evidence(ending="not reverted"), "failed"),
     "late_recovery": (evidence(workload(recovery="late")), "failed"),
     "long_unschedulable": (evidence(workload(unschedulable=pending(270))), "failed"),

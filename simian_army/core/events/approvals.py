@@ -176,6 +176,7 @@ def to_event_data(pending: PendingApproval) -> PendingData:
         restart_callers=run.measures.restart_callers,
         game_day_probe=run.measures.game_day_probe,
         is_silent=run.measures.is_silent,
+        has_probe=run.measures.has_probe,
         restarts=pending.restarts,
         reached=fault.groups,
         undisturbed=pending.undisturbed,
@@ -202,6 +203,7 @@ def from_event(event: AuditEvent) -> PendingApproval:
         restart_callers=data.restart_callers,
         game_day_probe=data.game_day_probe,
         is_silent=data.is_silent,
+        has_probe=data.has_probe,
     )
     run = Run(event.run, event.entry, data.at, data.seed, data.digest, only_in=data.only_in, measures=measures)
     run = replace(run, waiver=EventData.of(event).waiver, required_limits=tuple(data.required_limits))

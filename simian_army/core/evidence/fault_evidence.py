@@ -15,6 +15,7 @@ from simian_army.core.evidence.probe_limits import ProbeLimits
 from simian_army.core.evidence.real_work import UserRequests, WorkerProgress
 from simian_army.core.evidence.restart_problems import RestartProblem
 from simian_army.core.evidence.retests import Retest, RetestEvidence
+from simian_army.core.evidence.service_outages import ServiceOutage
 from simian_army.core.model.call_paths import CallPath
 from simian_army.core.model.kubernetes.pod_problems import WorkloadProblems
 from simian_army.core.model.kubernetes.pods import ContainerExit
@@ -142,6 +143,7 @@ class WorkloadEvidence(Value, omit_defaults=True):
     - ``has_shrunk``: a pod that the fault removed got no ready replacement, because the workload needed none.
     - ``unexplained_restart``: describes the restarts, and the gaps in the watch, that may have been or hidden a crash.
     - ``was_restarting``: pods were unready at the end, but only because of containers that restarted before the fault.
+    - ``outage``: its Service had no ready pod for longer than is allowed.
     - ``excused_exits``: the exits that did not count as crashes, but that the fault may have caused.
     - ``dependency_releases``: the releases on its routes' paths, and of direct dependencies, if requests failed.
     """
@@ -170,6 +172,7 @@ class WorkloadEvidence(Value, omit_defaults=True):
     dependency_releases: tuple[DependencyRelease, ...] = ()
     was_restarting: bool = False
     excused_exits: tuple[ContainerExit, ...] = ()
+    outage: ServiceOutage | None = None
 
 
 class VisitEvidence(Value, omit_defaults=True):
@@ -295,6 +298,8 @@ class FaultEvidence(Value, omit_defaults=True):
     - ``hold``: the fault's planned duration in seconds.
     - ``has_hidden_callers``: a ``GameDay`` object's fault has callers in other namespaces, which are never measured.
     - ``has_unread_counters``: counters are configured, but the run ended before it had found this fault's.
+    - ``needs_witness``: the target's own Service was meant to fail, and no probe watched the run, so only a client's
+      requests or progress can earn a pass.
     - ``nearby_releases``: the releases in the fault's namespaces, which are sought only if a configured probe failed.
     - ``baseline_at``: the first whole second of the baseline, as a Unix time, if the run measured one.
     """
@@ -324,6 +329,7 @@ class FaultEvidence(Value, omit_defaults=True):
     hold: float = 0.0
     has_hidden_callers: bool = False
     has_unread_counters: bool = False
+    needs_witness: bool = False
     later_harm_began: float | None = None
     nearby_releases: tuple[DependencyRelease, ...] = ()
     baseline_at: float | None = None

@@ -22,6 +22,7 @@ class MeasureOptions(Value):
     - ``restart_callers``: restart the callers of a latency fault, and measure them.
     - ``monkey_probe``, ``game_day_probe``: the steady state of the monkey, or of the game day or its step, has an
       ``http`` probe whose failure ends the fault.
+    - ``has_probe``: one of those steady states has a probe of any kind whose failure counts, or the monkey a judge.
     - ``is_silent``: the step expects an alert, so its monkey's ``traffic`` and ``callers`` do not apply.
     """
 
@@ -32,6 +33,7 @@ class MeasureOptions(Value):
     game_day_probe: bool = False
     usual_traffic: bool = False
     is_silent: bool = False
+    has_probe: bool = False
 
     @property
     def has_http_probe(self) -> bool:

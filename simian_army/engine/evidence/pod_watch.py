@@ -43,10 +43,12 @@ from simian_army.engine.evidence.pod_rules import (
     judge_pods,
     needs_events,
 )
+from simian_army.engine.evidence.service_outages import unready_since
 from simian_army.engine.evidence.shared_failures import Suspect
 from simian_army.engine.evidence.tracked_fault import Signals, TrackedFault
 from simian_army.engine.evidence.watched_fault import WatchedFault
 from simian_army.measuring.run_measurements import MeasureContext, seconds_to_recover
+from simian_army.results.base.run_record import broken_steady_state
 from simian_army.results.explain.causes import describe_obstacle
 from simian_army.results.explain.pod_notes import NAMED, crash_reason, describe_preemption, named_pods
 
@@ -112,7 +114,8 @@ class PodWatch(Struct):
         ended = tracked.ended
         if ended.is_stuck:
             return False
-        if self.has_crashes(ended.key):
+        watched = self._faults.get(ended.key)
+        if self.has_crashes(ended.key) or (watched and watched.outages.is_confirmed):
             tracked.has_failed = True
         if (ended.went_as_planned or tracked.is_taken_over) and self.must_wait(ended.key):
             return True
@@ -199,7 +202,8 @@ class PodWatch(Struct):
     def due_reads(self, held: HeldFault | None = None) -> list[Callable[[], None]]:
         """Return a callback for each task that is due.
 
-        A task starts watching the pods that a fault affects, finds those pods' clients, or reads their Events.
+        A task starts watching the pods that a fault affects, finds those pods' clients, or reads their Events or
+        their Services.
 
         To get the tasks for just one fault, pass that fault as ``held``. This method never blocks. The caller must run
         every callback, because each one releases a lock that this method acquired.
@@ -211,6 +215,9 @@ class PodWatch(Struct):
         for watched, step in steps:
             if step and watched.reading.acquire(blocking=False):
                 reads.append(partial(_read, watched, step))
+        for watched in filter(None, faults):  # these have their own lock, because a brief outage cannot wait
+            if _without_ready_pod(watched) and watched.outages.reading.acquire(blocking=False):
+                reads.append(partial(self._confirm_outages, watched))
         return reads
 
     def start_check(self) -> bool:
@@ -530,6 +537,27 @@ class PodWatch(Struct):
         finally:
             self._lock.release()
 
+    def _confirm_outages(self, watched: WatchedFault) -> None:
+        """End a fault if a Service that it was not meant to take down has had no ready pod for too long."""
+        fault = watched.held.fault
+        criteria = watched.criteria
+        try:
+            is_taken_down = self.context.kinds.options[fault.kind].stops_service(fault.kind, fault.params)
+            cut_off = {fault.target.id} if criteria.cut_port or criteria.stays_in_service else set()
+            for group in _without_ready_pod(watched):
+                history = watched.histories[group]
+                with self._lock:
+                    since = unready_since(group, history, self._circumstances(watched), cut_off)
+                is_intended = is_taken_down and group in watched.groups and not criteria.is_external
+                find = self.context.find_empty_service
+                outage = watched.outages.confirm(
+                    group, history, None if is_intended else since, criteria.allowance or 0, find
+                )
+                if outage:
+                    self.revert(watched.held.run.id, broken_steady_state(str(outage)), fault.target.id)
+        finally:
+            watched.outages.reading.release()
+
     def _find_obstacle(self, watched: WatchedFault) -> None:
         """Report what is wrong with the first workload that has yet to recover."""
         clock = self.context.clock
@@ -748,6 +776,20 @@ def _read(watched: WatchedFault, step: Callable[[WatchedFault], None]) -> None:
         step(watched)
     finally:
         watched.reading.release()
+
+
+def _without_ready_pod(watched: WatchedFault) -> list[str]:
+    """Return the workloads whose Services may have to be read now. This takes no lock."""
+    # Callers may fail while their database fails over, or while a fault tests whether they need a service.
+    may_callers_fail = watched.criteria.removes_service or endpoints_of(watched.held.fault.target)
+    if may_callers_fail or not watched.is_injected:
+        return []
+    histories = list(watched.histories.items())
+    return [
+        group
+        for group, history in histories
+        if watched.outages.may_be_due(group, history) and group in watched.involved
+    ]
 
 
 def _restarts(verdicts: Mapping[str, PodVerdict]) -> list[PodEvent]:

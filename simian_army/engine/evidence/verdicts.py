@@ -27,6 +27,7 @@ from simian_army.engine.evidence.pod_watch import PodWatch
 from simian_army.engine.evidence.shared_failures import SharedFailures
 from simian_army.engine.evidence.tracked_fault import TrackedFault
 from simian_army.engine.extension import Collected
+from simian_army.engine.witnesses import needs_witness
 from simian_army.measuring.run_measurements import MeasureContext, Measured
 from simian_army.results.explain.outcomes import fault_id, outcome_data, outcome_key
 from simian_army.results.runs.affected_callers import tested_callers
@@ -123,6 +124,7 @@ class Verdicts(Value):
             user_requests=tuple(with_readiness(counted, pods.without_ready_pod) for counted in requests),
             progress=tuple(worker for worker in work.progress if not _was_scaled_to_zero(worker, pods)),
             has_unread_counters=bool(work.gap),
+            needs_witness=needs_witness(self.context.kinds, ended.fault) and not ended.run.measures.has_probe,
         )
         direct = [each for each in callers_of(ended.fault.target) if each.evidence.kind is not EvidenceKind.INDIRECT]
         checked_callers = {caller.group for caller in direct if not caller.is_hidden}
@@ -137,6 +139,8 @@ class Verdicts(Value):
         for workload in findings.pods.workloads.values():
             if workload.crashed or waited_too_long(workload, tracked.ended.limit):
                 self.shared.note(workload.name, self.pods.suspects(tracked.key, workload.name))
+            elif workload.outage and workload.outage.service:
+                self.shared.note(workload.name, self.pods.suspects(tracked.key, workload.name, at_any_time=True))
         if counted := findings.work.workloads:
             without_counters = replace(evidence, user_requests=(), progress=())
             for name in sorted(decide(evidence).blocked.intersection(counted) - decide(without_counters).blocked):

@@ -44,6 +44,7 @@ from simian_army.engine.evidence.pod_signs import (
     times_unready,
     unschedulable_at_end,
 )
+from simian_army.engine.evidence.service_outages import ServiceOutages
 from simian_army.results.explain.pod_notes import NAMED, describe_crash
 
 MAX_CHANGES = 10
@@ -77,6 +78,7 @@ class WatchedFault(Struct):
     - ``shrunk``: the workloads that recovered only because they were scaled in.
     - ``listed``: the workloads of the ``checked`` pods.
     - ``last_lists``: for each workload, the list of its pods just before the verdict; None if it could not be started.
+    - ``outages``: the workloads whose Services had no ready pod.
     - ``horizon``: when its recovery was over at the latest, if the watch began only after that.
     - ``reverted``: when the fault's revert began.
     - ``judged``: when the fault's outcome became known.
@@ -113,6 +115,7 @@ class WatchedFault(Struct):
     obstacles: ObstacleReports = field(default_factory=ObstacleReports)
     listed: frozenset[str] = frozenset()
     last_lists: Mapping[str, Future[None] | None] = {}
+    outages: ServiceOutages = field(default_factory=ServiceOutages)
     horizon: datetime | None = None
     reverted: datetime | None = None
     judged: datetime | None = None
@@ -313,6 +316,7 @@ class WatchedFault(Struct):
             unexplained_restart=join_first(verdict.doubts, NAMED, "; "),
             was_restarting=verdict.was_restarting,
             excused_exits=exits_of(verdict.excused),
+            outage=self.outages.evidence(group, self.histories[group]),
         )
 
     def _may_have_new_pods(self, group: str) -> bool:

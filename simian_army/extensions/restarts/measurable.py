@@ -16,9 +16,7 @@ from simian_army.engine.check import allows_fault
 from simian_army.engine.context import CheckContext
 from simian_army.engine.decisions.advice import CommandBuilder, changes
 from simian_army.engine.decisions.guards import ask_guards, denials
-
-CHECK = "measurement"
-"""The name under which these denials are reported, like a guard's."""
+from simian_army.engine.witnesses import CHECK
 
 
 def opt_in_denial(

@@ -100,7 +100,7 @@ def _read_namespace(cluster: Kubernetes, names: Sequence[str]) -> list[CountedWo
     for pod in cluster.find(Selector("pod", (namespace,))):
         if not pod.facts.get("made"):  # our own test and proxy pods
             pods[pod_group(pod)].append(pod)
-    manifests = {name: _read_manifest(cluster, next(iter(pods[name]), group_as_target(name))) for name in names}
+    manifests = {name: read_manifest(cluster, next(iter(pods[name]), group_as_target(name))) for name in names}
     backends = [_backend(name, manifests[name], pods[name]) for name in names]
     listed = cluster.list_namespace("service", namespace)
 
@@ -156,7 +156,8 @@ def _only_service(backends: Sequence[Json], namespace: str) -> str:
     return str(backend.get("name", "")) if is_service and backend.get("namespace", namespace) == namespace else ""
 
 
-def _read_manifest(cluster: Kubernetes, member: Target) -> Json:
+def read_manifest(cluster: Kubernetes, member: Target) -> Json:
+    """Return the workload that a pod belongs to; empty for an operator's pods."""
     group = group_as_target(member.group)
     owner = ("rollout", group.name) if group.kind == "rollout" else workload_of(member)
     return (cluster.find_by_name(owner[0], member.scope, owner[1]) if owner else None) or {}

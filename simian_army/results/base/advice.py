@@ -17,6 +17,10 @@ TO_MEASURE = Advice(
     "To measure what users see, use test requests on Kubernetes, `load_balancer_metrics` on AWS, or an `http` probe"
 )
 
+TO_SEE_HARM = (
+    "annotate an opted-in HTTP caller with `simian-army/request=/PATH`, or add a journey or a `steady_state` probe"
+)
+
 RECORD_CAUSE = "The workload gets no more faults until you record the cause"
 
 

@@ -27,6 +27,7 @@ from simian_army.core.util.values import Value, replace
 from simian_army.results.base.advice import (
     TO_MEASURE,
     TO_PROVE_USE,
+    TO_SEE_HARM,
     to_finish_revert,
     to_measure_callers,
     to_record_cause,
@@ -67,7 +68,7 @@ from simian_army.results.verdict.outbound import (
 from simian_army.results.verdict.real_work import failing_services, stalled_workers
 from simian_army.results.verdict.real_work_notes import annotation_notes
 from simian_army.results.verdict.removed_services import broken_promises
-from simian_army.results.verdict.rules import counter_gaps, waited_too_long
+from simian_army.results.verdict.rules import counter_gaps, lacks_witness, waited_too_long
 
 _DOUBTS: Mapping[Code, str] = {
     **dict.fromkeys((Code.ENDED_EARLY, Code.EFFECT_GONE, Code.BY_WATCHDOG), "the test was cut short"),
@@ -101,6 +102,7 @@ class _Harm(Enum):
     UNSCHEDULABLE = "{workloads} could not replace every pod"
     STALLED = "{workloads} stopped making progress"
     REQUESTS = "Requests to {workloads} failed"
+    UNREADY = "{workloads} had no ready pod"
     DEPENDENT = "{workloads} stopped serving"
     HEALTH_CHECK = "{workloads} failed a health check"
 
@@ -324,6 +326,7 @@ class _Outcome(Value):
             _Harm.UNSCHEDULABLE: waited_too_long(workload, self.evidence.recovery_limit),
             _Harm.STALLED: any(worker.workload == workload.name for worker in stalled_workers(self.evidence)),
             _Harm.REQUESTS: self._broken([workload.name]) or workload.name in failing,
+            _Harm.UNREADY: workload.outage and workload.outage.service,
             _Harm.DEPENDENT: needs_optional_dependency(self.evidence) or broken_promises(self.evidence),
         }
         return next((harm for harm, is_shown in signs.items() if is_shown), None)
@@ -352,9 +355,12 @@ class _Outcome(Value):
         evidence = self.evidence
         if harm is _Harm.CRASH and self.data.pods:
             return crash_reason(event for event in self.data.pods.events if event.group in names).seen
-        if harm is _Harm.UNSCHEDULABLE:
-            pods = [str(pod) for each in evidence.workloads if each.name in names for pod in each.unschedulable]
-            return join_first(pods, NAMED, "; ")
+        if harm in (_Harm.UNSCHEDULABLE, _Harm.UNREADY):
+            harmed = [each for each in evidence.workloads if each.name in names]
+            pods = [str(pod) for each in harmed for pod in each.unschedulable]
+            return join_first(
+                pods if harm is _Harm.UNSCHEDULABLE else [str(each.outage) for each in harmed], NAMED, "; "
+            )
         if broken := self._broken(names if harm is _Harm.REQUESTS else [""] if harm is _Harm.HEALTH_CHECK else []):
             details = [probe.detail for probe in broken if not probe.visits]  # the `users` line has a journey's step
             return join_first(details, NAMED, "; ")
@@ -405,6 +411,9 @@ class _Outcome(Value):
         passed = self._with("passed")
         if not passed and self.owned is not None:
             return Explanation(f"{self._fault}, but that did not test {name_list(self.results or self.owned)}")
+        if not passed and lacks_witness(self.evidence):
+            headline = f"{self._fault}, but nothing measured its clients"
+            return Explanation(headline, next=(Advice(f"To test them, turn measuring on, and {TO_SEE_HARM}"),))
         if not passed:
             headline = f"{self._fault}, but no workload was seen to feel it"
             return Explanation(headline, next=self._to_be_felt())

@@ -29,6 +29,7 @@ from simian_army.results.explain.outcome_explanations import explain_for_owner
 from simian_army.results.explain.outcomes import workload_results
 from simian_army.results.explain.user_impact import (
     describe_counter_gaps,
+    describe_deflections,
     describe_losses,
     describe_unmeasured_callers,
     describe_unproven_routes,
@@ -37,7 +38,7 @@ from simian_army.results.fleet.measured import is_measured
 from simian_army.results.resilience.history import WorkloadTests, summarize_tests
 from simian_army.results.runs.failures import FailureLog, OpenFailure, dependency_of, explain_failure
 from simian_army.results.verdict.known_use import unmeasured_callers, unproven_routes
-from simian_army.results.verdict.rules import counter_gaps
+from simian_army.results.verdict.rules import counter_gaps, lacks_witness
 
 _BRIEF = (Code.UNSETTLED, Code.FAULT_BEGINNING)
 """The quorum denials that waiting lifts."""
@@ -246,6 +247,8 @@ def _with_result(results: Sequence[PastResult], new: PastResult) -> list[PastRes
 def _own_result(judged: AuditEvent, name: str, workload: WorkloadResult) -> PastResult:
     data = OutcomeData.of(judged)
     result = PastResult(workload.result, judged.run, judged.at, data.detail, qualifier=workload.shown_qualifier)
+    if workload.result == "not tested" and data.evidence and lacks_witness(data.evidence):
+        return replace(result, detail="nothing measured its clients")
     if workload.result == "not tested":
         return replace(result, detail=BOUND if workload.felt else NOT_FELT)
     if workload.result == "passed":
@@ -257,12 +260,14 @@ def _own_result(judged: AuditEvent, name: str, workload: WorkloadResult) -> Past
 
 def _describe_qualifier(data: OutcomeData, name: str, workload: WorkloadResult) -> str:
     """Return what a workload's pass leaves unproven; empty for a plain pass."""
+    probes = data.evidence.probes if data.evidence else ()
+    deflections = describe_deflections(probe for probe in probes if probe.workload == name)
     if workload.qualifier == "unmeasured":
-        return NO_REQUESTS
+        return " ".join(deflections) or NO_REQUESTS
     if data.evidence is None:
         return ""
     if workload.is_partly_measured:
-        return _describe_partial_pass(data.evidence, name)
+        return ". ".join((_describe_partial_pass(data.evidence, name), *deflections))
     if workload.qualifier != "lost requests":
         return ""
     losses = describe_losses(data.evidence, name)
@@ -286,7 +291,7 @@ def _with_caller_result(
         return results
     dependency = dependency_of(data)
     detail = _describe_qualifier(data, name, workload) or f"its requests passed during a fault on {dependency}"
-    result = PastResult("passed", judged.run, judged.at, detail, None, workload.qualifier, dependency)
+    result = PastResult("passed", judged.run, judged.at, detail, None, workload.shown_qualifier, dependency)
     return _with_result(results, replace(result, is_measured=is_measured(data, name, workload)))
 
 

@@ -128,7 +128,7 @@ def decide(evidence: FaultEvidence) -> FaultVerdict:
     if evidence.ending == "maybe not injected":
         blocked |= with_role(evidence, "target")
 
-    felt = _who_felt(evidence)
+    felt = {} if lacks_witness(evidence) else _who_felt(evidence)
     suspected = _shared(evidence) | _blamed((*harm, *_after_release(evidence)))
     workloads = dict[str, WorkloadResult]()
     for workload in evidence.workloads:
@@ -212,6 +212,14 @@ def _have_callers_passed(evidence: FaultEvidence) -> bool:
     return bool(callers & measured_workloads(evidence)) and callers.isdisjoint(harmed)
 
 
+def empty_service(evidence: FaultEvidence) -> Iterator[Failure]:
+    """A Service had no ready pod for longer than 3 s, the allowance and the tolerance, although one was to remain."""
+    for workload in evidence.workloads:
+        if workload.outage and workload.outage.service:
+            reason = Reason(Code.STEADY_STATE_BROKEN, str(workload.outage))
+            yield replace(_failure_of(workload.name, reason, workload.outage.began), is_of_requests=True)
+
+
 def not_reverted(evidence: FaultEvidence) -> Iterator[Failure]:
     """The fault could not be reverted."""
     if evidence.ending == "not reverted":
@@ -240,7 +248,8 @@ def waited_too_long(workload: WorkloadEvidence, recovery_limit: float) -> list[U
 
 def ended_for_harm(evidence: FaultEvidence) -> Iterator[Failure]:
     """The fault was ended because of other harm, such as an AWS alarm."""
-    is_explained = any(crash(evidence)) or any(outage(evidence)) or _broke_during_restarts(evidence)
+    has_outage = any(outage(evidence)) or any(empty_service(evidence))
+    is_explained = any(crash(evidence)) or has_outage or _broke_during_restarts(evidence)
     if evidence.ending == "for harm" and not is_explained:
         yield Failure(evidence.ending_detail, subjects(evidence), GAME_DAY_PROBE, evidence.later_harm_began)
 
@@ -304,6 +313,7 @@ FAILURE_RULES: Sequence[Callable[[FaultEvidence], Iterator[Failure]]] = (
     not_reverted,
     late_recovery,
     long_unschedulable,
+    empty_service,
     ended_for_harm,
     restart_harm,
     user_errors,
@@ -399,6 +409,8 @@ def missing_measurements(evidence: FaultEvidence) -> Reason:
     details = [probe.detail for probe in evidence.probes if probe.state == "inconclusive"]
     stalling = [worker.workload for worker in evidence.progress if worker.is_unresolved]
     details += [f"the measuring ended before {name} was seen to make progress again" for name in stalling]
+    unread = [workload.name for workload in evidence.workloads if workload.outage and not workload.outage.service]
+    details += [f"{name} had no ready pod, and its Services could not be read" for name in unread]
     if not (details or evidence.measurement_gap):
         return NO_REASON
     text = _join([*details, evidence.measurement_gap])
@@ -623,7 +635,8 @@ def _retests(
     if own == "failed":
         return ()
     # The caller of a stopped pod is "not tested" without requests, but its pods can still show that they survive.
-    has_held = own == "passed" or (workload.role == "caller" and overall == "passed")
+    # The same holds for a target whose clients were not measured.
+    has_held = own == "passed" or (overall == "passed" and (workload.role == "caller" or lacks_witness(evidence)))
     retests = list[Retest]()
     for retest in _judge_retests(evidence, workload):
         # A fault that was stopped may have reached the workload before any sign of that was recorded.
@@ -642,6 +655,12 @@ def _judge_retests(evidence: FaultEvidence, workload: WorkloadEvidence) -> list[
 
 
 # Who felt the fault
+
+
+def lacks_witness(evidence: FaultEvidence) -> bool:
+    """Return True if a fault was meant to make a Service fail, and nothing measured what that did to its clients."""
+    has_requests = any(probe.requests or probe.workload == NO_WORKLOAD for probe in evidence.probes)
+    return evidence.needs_witness and not (has_requests or with_role(evidence, "caller") & measured_workloads(evidence))
 
 
 def _who_felt(evidence: FaultEvidence) -> dict[str, Sign]:

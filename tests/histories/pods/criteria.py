@@ -30,7 +30,12 @@ UNNAMED = "the result omits a restart, without a disturbance"
 WRONGLY_CLOSED = "a retest that showed the same crash again closes the failure"
 STAYS_OPEN = "a real fix stays open, without another disturbance"
 EVICTION_HIDDEN = "the kubelet evicts a survivor, and the run passes or does not name it"
+OUTAGE_PASSES = "a Service has no ready pod for 5 s, and the run passes without a disturbance"
+OUTAGE_NOT_FAILED = "such an outage does not fail the run, or does not end the fault"
 NEEDLESS_DOUBT = "a harmless run does not pass, with only dead pods, old start-up crashes or a skewed API server"
+
+CLEAR_OUTAGE = 5.0
+"""The seconds without a ready pod that an agent must notice: the 3 s that are allowed, and two of its ticks."""
 
 TAKES_TWO = ("clean crash loop", "dying replacement")
 """The harms that only a container's second exit proves."""
@@ -112,6 +117,25 @@ class Trial:
             return any(shown.stored.pod.deleted > self.outcome.at for shown in self.crashes) or self.harm_shown() < inf
         return self.harm_shown() < inf or (self.history.harm == "never ready" and self.is_unreplaced)
 
+    @cached_property
+    def outage_shown(self) -> float:
+        """When the harmed workload had clearly had no ready pod, although one that never exited was meant to serve."""
+        if self.history.harm != "all turn unready":
+            return inf
+        workload = CALLER if self.history.harms_caller else API
+        own = [stored for stored in self.pods if stored.pod.workload == workload]
+        survivors = [stored for stored in own if stored.pod in self.world.survivors(workload)]
+        unready = [
+            stored for stored in survivors if stored.is_serving(self.world.listed[workload]) and _never_stops(stored)
+        ]
+        changes = sorted({version.at for stored in own for version in stored.versions})
+        serving = [at for at in changes if any(stored.is_serving(at) for stored in own)]
+        for at in changes if unready else ():
+            recovered = min((later for later in serving if later >= at), default=inf)
+            if at > 0 and at + CLEAR_OUTAGE < recovered and at + CLEAR_OUTAGE <= self.outcome.at:
+                return at + CLEAR_OUTAGE
+        return inf
+
     @property
     def crashes(self) -> list[ShownExit]:
         return [shown for shown in self.exits if shown.run.exit.is_harm]
@@ -160,6 +184,15 @@ class Trial:
                     version = stored.first_showing(container, run) if 0 < run.ended < stored.pod.deleted else None
                     if version and version.at <= self.outcome.at:
                         yield ShownExit(stored, container, run, version.at, self.world)
+
+
+def _never_stops(stored: StoredPod) -> bool:
+    runs = [run for container in stored.pod.containers for run in container.runs]
+    return stored.pod.deleted == inf and all(run.ended == inf or run.ended < -CLEAR_OUTAGE for run in runs)
+
+
+def _has_outage(trial: Trial) -> bool:
+    return _is_undisturbed(trial) and trial.outage_shown < inf
 
 
 def _passed(trial: Trial) -> bool:
@@ -255,6 +288,13 @@ CRITERIA = (
         lambda trial: not trial.outcome.closes,
     ),
     Criterion(EVICTION_HIDDEN, 0, lambda trial: bool(trial.evicted), _hides_eviction),
+    Criterion(OUTAGE_PASSES, 0, _has_outage, _passed),
+    Criterion(
+        OUTAGE_NOT_FAILED,
+        0,
+        _has_outage,
+        lambda trial: _did_not_fail(trial) or trial.outcome.stopped > trial.outage_shown,
+    ),
     Criterion(NEEDLESS_DOUBT, 0.01, _is_harmless_with_leftovers, lambda trial: not _passed(trial)),
 )
 

@@ -14,6 +14,7 @@ from types import SimpleNamespace
 from simian_army.core.events.event import HeldFault, Run
 from simian_army.core.evidence.fault_evidence import FaultEvidence, WorkloadEvidence
 from simian_army.core.evidence.retests import EarlierFailure, RetestEvidence
+from simian_army.core.evidence.service_outages import EmptyService
 from simian_army.core.fault_options import NOBODY, FaultKinds
 from simian_army.core.model.entities import Fault, Health, Target
 from simian_army.core.model.kubernetes.pod_problems import WarningEvent
@@ -125,6 +126,13 @@ class Cluster:
         wanted = [count for at, count in self.world.wanted if at <= self.time][-1]
         return Health(len(up) >= wanted, len(up), wanted, f"{len(up)} of {wanted} pods are ready", up=up)
 
+    def empty_service(self, group):
+        broken, repaired = self.world.outage
+        if broken <= self.time < repaired:
+            raise PlatformError("the API server is unavailable")
+        own = [each for each in self.pods if group_of(each.pod.workload) == group]
+        return None if any(each.is_serving(self.time) for each in own) else EmptyService(group)
+
     def deliver(self) -> None:
         """Send what a ``Feed`` would have sent by now."""
         broken, repaired = self.world.outage
@@ -192,6 +200,7 @@ class Agent:
         self.cluster = Cluster(world, pods)
         limit = timedelta(seconds=RECOVERY_LIMIT)
         context = SimpleNamespace(clock=self.cluster, kinds=KINDS, recovery_limit=limit, executor=Executor())
+        context.find_empty_service = self.cluster.empty_service
         self.watch = PodWatch(
             context,
             {"kubernetes": lambda: self.cluster},

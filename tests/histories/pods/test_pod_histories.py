@@ -5,7 +5,7 @@ import sys
 import pytest
 
 from simian_army.core.model.kubernetes.pods import Excuse
-from simian_army.engine.evidence import pod_exits, pod_history, pod_rules
+from simian_army.engine.evidence import pod_exits, pod_history, pod_rules, service_outages
 from simian_army.results.verdict import retests
 from tests.histories.criteria import format_table
 from tests.histories.pods import driver
@@ -193,6 +193,16 @@ DISABLED = {
     "broken watch": (
         (pod_history.WorkloadHistory, "interrupt", returning(None)),
         like("delay", "broken watch", harm="crash"),
+    ),
+    "no ready pod": ((service_outages, "LONGEST_BLIP", 1000), like("evict", harm="all turn unready")),
+    "brief blip": ((service_outages, "LONGEST_BLIP", 0), like("delay", background="brief blip")),
+    "restarts are no outage": (
+        (service_outages, "_was_meant_to_serve", returning(True)),
+        like("evict", background="new image"),
+    ),
+    "direct read": (
+        (driver.Cluster, "empty_service", lambda _cluster, group: driver.EmptyService(group)),
+        like("delay", "silent watch", background="brief blip"),
     ),
     "ready after its deletion": (
         (pod_history.PodHistory, "is_serving", property(lambda pod: pod.latest.is_ready)),

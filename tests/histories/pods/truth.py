@@ -19,8 +19,8 @@ HORIZON = 440.0
 """Nothing is simulated after this time, by which every verdict is due."""
 
 FAULTS = ("evict", "kill", "delay")
-HARMS = ("crash", "OOM kill", "liveness kill", "crash loop", "clean crash loop", "never ready", "dying replacement")
 OF_REPLACEMENT = ("never ready", "dying replacement")
+HARMS = ("crash", "OOM kill", "liveness kill", "crash loop", "clean crash loop", *OF_REPLACEMENT, "all turn unready")
 BACKGROUNDS = (
     "regular restarts",
     "old restarts",
@@ -30,6 +30,8 @@ BACKGROUNDS = (
     "deleted pod",
     "replacement crashes once",
     "worker",
+    "brief blip",
+    "one pod turns unready",
 )
 """What else happens to the pods. None of it is harm, or counts as a disturbance."""
 
@@ -315,7 +317,7 @@ def _inject(world: World) -> None:
         killed.exits.append(Exit(killed.stop_takes, "our kill", killed.stop_code))
 
 
-def _add_background(world: World) -> None:  # noqa: C901 - a table
+def _add_background(world: World) -> None:  # noqa: C901, PLR0912 - a table
     draw = world.random
     workload = draw.choice((API, CALLER))
     pods = world.survivors(workload)
@@ -345,6 +347,15 @@ def _add_background(world: World) -> None:  # noqa: C901 - a table
             container.exits.append(Exit(container.started + draw.uniform(0, container.startup), "first start"))
         case "worker":
             _exit_by_design(world, workload, name)
+        case "brief blip":
+            _turn_unready(pods, world.moment(), draw.uniform(0.1, 1.5))
+        case "one pod turns unready" if len(pods) > 1:
+            _turn_unready(pods[:1], world.moment(), draw.uniform(5, 40))
+
+
+def _turn_unready(pods: list[Pod], at: float, seconds: float) -> None:
+    for pod in pods:
+        pod.containers[0].blip = (at, at + seconds)
 
 
 def _exit_by_design(world: World, workload: str, name: str) -> None:
@@ -382,6 +393,9 @@ def _add_harm(world: World) -> None:
     is_loop = harm.endswith("crash loop")
     if harm in OF_REPLACEMENT:
         _harm_replacement(world)
+    elif harm == "all turn unready":
+        pods = world.survivors(CALLER if history.harms_caller else API)
+        _turn_unready([] if history.is_fixed else pods, world.moment(), draw.uniform(5, 40))
     elif is_loop and history.fault == "kill" and not history.harms_caller:
         killed = world.target.containers[0]
         lifetime = draw.uniform(0.1, 20)

@@ -171,7 +171,10 @@ def test_second_attempt_injects(shop, fault):
     shop.config.write_text(shop.config.read_text().replace("[sat, sun]", "[mon, tue, wed, thu, fri, sat, sun]"))
     target = TARGETS.get(fault) or TARGETS.get(installed("fault")[fault].options.target_kind, "shop/web")
 
-    first = simian(shop, "inject", fault, target)
+    # No test request reaches this cluster, so nothing could see that fault's harm.
+    options = ["--no-measure"] if fault == "pod-blackhole" else []
+
+    first = simian(shop, "inject", fault, target, *options)
     kinds = listed_kinds(first.stdout)
     assert first.returncode in (2, REFUSED)
     assert kinds and "denied" not in kinds, first.stdout + first.stderr
@@ -216,7 +219,7 @@ def test_fault_that_cannot_work_asks_for_no_label(shop, fault, target):
 
 def test_chosen_parameter_is_not_overridden(shop):
     shop.configure()
-    printed = simian(shop, "inject", "scale-down", "shop/web", "--set", "to=0").stdout
+    printed = simian(shop, "inject", "scale-down", "shop/web", "--set", "to=0", "--no-measure").stdout
     assert listed_kinds(printed) == ["denied", "label"]
     assert follow(shop, printed).count("--set") == 1
 

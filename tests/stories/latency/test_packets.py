@@ -151,7 +151,7 @@ def test_blackhole_reveals_an_unknown_caller(shop, kubelet):
         assert injector["address"] in addresses(shop, "db")
         skip_time(shop, app, 45)
 
-        assert verdict_of(app, run).label == "passed (unmeasured)"
+        assert verdict_of(app, run).label == "not tested"
         assert affected_callers(events(app)) == {API, "shop/Deployment/batch"}
         command = "annotate deployment batch --namespace shop --overwrite simian-army/dependencies=queue,db"
         assert command in " ".join(workload_notes([outcome(app)]))
@@ -545,7 +545,7 @@ def test_next_agent_does_not_fail_requests_within_the_allowance(shop, api):
 
 @both_faults
 def test_waived_hours_neither_deny_nor_end_the_fault(shop, kubelet, name):
-    blackhole = monkey("blackhole", "pod-blackhole", select="{labels: app=db}")
+    blackhole = monkey("blackhole", "pod-blackhole", select="{labels: app=db}", **UNMEASURED)
     shop.configure(blackhole, LATENCY, safety=f"min_age: 0s\nwaivable: [hours]\n{ALWAYS_BLACKOUT}", cluster=ENABLED)
     kubelet.status = InjectorStatus("active", 0, 7, addresses(shop, "batch"))
     with shop.app() as app:

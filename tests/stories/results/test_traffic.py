@@ -93,7 +93,9 @@ def test_a_pass_names_its_requests(shop, serve, status):
     shop.configure(EVICT_WEB)
     assert once("pods", config=shop.config) == DONE
     (totals,) = last_run(shop).requests
-    assert run_result(last_run(shop)).explanation.users == f"None of {totals.sent} requests to shop/web failed."
+    verdict = run_result(last_run(shop))
+    assert verdict.explanation.users.startswith(f"None of {totals.sent} requests to shop/web failed.")
+    assert verdict.qualifier == ("" if status == 200 else "unmeasured")
     assert {(request.method, request.url) for request in server.requests} == {("GET", "/products")}
     assert history(shop, WEB).requests == totals.sent > 0
 

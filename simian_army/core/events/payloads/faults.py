@@ -87,6 +87,7 @@ class PendingData(FaultData):
     restart_callers: bool = flag("restart_callers", optional=True)
     game_day_probe: bool = flag("game_day_probe", optional=True)
     is_silent: bool = flag("silent", optional=True)
+    has_probe: bool = flag("has_probe", optional=True)
     restarts: Sequence[str] = texts("restarts", optional=True)
     reached: Sequence[str] = texts("reached", optional=True)
     undisturbed: Sequence[str] = texts("undisturbed", optional=True)

@@ -61,8 +61,8 @@ def _writes(name: str, case: Case, **variables: str) -> Scenario:
 _EVICT_WEB = chaos("pod-evict", "web-*")
 _LOCKED = Case("evict", "weak", _EVICT_WEB, ["failed"], "errors", failed=["web"], measured=_COUNTED, is_counted=True)
 _ONLINE = Case("evict", "sound", _EVICT_WEB, ["passed"], "nothing", passed=["web"], is_counted=True)
-# Traefik counts no request for a Service without ready pods, so this outage shows only as missing traffic.
-_UNROUTED = Case("evict", "weak", _EVICT_WEB, ["passed (unmeasured)"], "errors", passed=["web"], mentions=["vanished"])
+# Traefik counts no request for a Service without ready pods, so only the pods' readiness shows this outage.
+_UNROUTED = Case("evict", "weak", _EVICT_WEB, ["failed"], "errors", failed=["web"], mentions=["had no ready pod"])
 
 
 # Workers whose broker restarts. The frontend holds its jobs meanwhile, so no request fails.
@@ -215,7 +215,6 @@ _LEAVES = Case(
 )
 
 SCENARIOS = (
-    # This comes first, because the other scenarios' 503s in its baseline would hide that its traffic vanishes.
     _writes("writes-unrouted", _UNROUTED, FLAW="unready-during-migration", MIGRATION_SECONDS="20"),
     Scenario(
         "waiting",
