@@ -137,12 +137,14 @@ class OpenFailure(Value):
 
     @property
     def had_pod_failure(self) -> bool:
-        """True if the workload's pods crashed, or did not survive a restart while no requests were measured."""
+        """True if the workload's pods crashed or all turned unready, or did not survive an unmeasured restart."""
         data = OutcomeData.of(self.judged)
         workloads = data.evidence.workloads if data.evidence else ()
         has_crashed = any(each.crashed and each.name == self.workload for each in workloads)  # also an ECS task
+        was_unready = any(each.outage and each.name == self.workload for each in workloads)
         is_unmeasured = any(exposure.name == self.workload and not exposure.measured for exposure in data.exposures)
-        return has_crashed or bool(self.crashes) or (data.coded_detail.code is Code.RESTART_HARM and is_unmeasured)
+        failed_restart = data.coded_detail.code is Code.RESTART_HARM and is_unmeasured
+        return has_crashed or was_unready or bool(self.crashes) or failed_restart
 
 
 class FailureLog(Struct):
