@@ -35,7 +35,8 @@ class OutageGuard(Value):
 
     def __call__(self, scene: Scene) -> Decision:
         """Return a denial with the first obstacle, if there is one."""
-        refusals = [*(_journey_refusals(scene) if scene.is_outage else ()), *self._overlaps(scene)]
+        refusals = [*_journey_refusals(scene), *_consent_refusals(scene)] if scene.is_outage else []
+        refusals += self._overlaps(scene)
         if refusals:
             first = refusals[0]
             return Decision(self.name, allowed=False, reason=first.reason, fix=first.fix, code=first.code)
@@ -58,28 +59,40 @@ class OutageGuard(Value):
 
 
 def _journey_refusals(scene: Scene) -> Iterator[Refusal]:
+    """Yield a refusal for each journey that requires the target, or might."""
     workload = scene.fault.target.group
-    covering = _covering(scene.journeys, workload)
-    to_check = Fix("command", "check the journeys", value=simian("check"))
     for reach in scene.journeys:
         name = reach.journey.name
         if reach.requires(workload):
             yield Refusal(f"the journey {name} requires {workload}", Fix("other", "choose another target"))
         elif reach.gaps:
-            yield Refusal(f"it is unknown what the journey {name} covers: could not read {reach.gaps[0]}", to_check)
-        elif reach.unknown and reach in covering:
-            yield Refusal(f"the journey {name} has an unknown name: {next(iter(reach.unknown.values()))}", to_check)
+            yield Refusal(f"it is unknown what the journey {name} covers: could not read {reach.gaps[0]}", _to_check())
+        elif reach.unknown and workload in reach.covered:
+            yield Refusal(f"the journey {name} has an unknown name: {next(iter(reach.unknown.values()))}", _to_check())
 
+
+def _consent_refusals(scene: Scene) -> Iterator[Refusal]:
+    """Yield a refusal unless a journey that allows outages would measure this one."""
+    workload = scene.fault.target.group
+    covering = _covering(scene.journeys, workload)
+    allowing = [reach for reach in covering if reach.journey.outages]
     if not covering:
         fix = Fix("setting", "add a journey with `outages: true` that calls it, or lists it as `optional`", "journeys")
         yield Refusal(f"no journey covers {workload}, so nothing would show whether users need it", fix)
-    elif not any(reach.journey.outages for reach in covering):
+    elif not allowing:
         key = f"journeys.{covering[0].journey.name}.outages"
         fix = Fix("setting", f"set {key}: true", key, "true")
         yield Refusal(f"no journey that covers {workload} allows outages", fix)
+    elif not any(reach.url for reach in allowing):
+        reason = f"the journey {allowing[0].journey.name} cannot run here: {allowing[0].obstacle}"
+        yield Refusal(reason, _to_check())
     if not scene.measures.includes_callers:
         fix = Fix("other", "omit --no-measure and `traffic: false`, and leave a monkey's `callers` on")
         yield Refusal("measuring is off, so nothing would end the outage when users notice it", fix)
+
+
+def _to_check() -> Fix:
+    return Fix("command", "check the journeys", value=simian("check"))
 
 
 def _is_unfinished(attempt: Attempt, scene: Scene) -> bool:

@@ -1,4 +1,4 @@
-"""What a person chooses for a fault, whether in `simian inject`, the console or a game day's step."""
+"""The choices for a fault that a person requests, through `simian inject`, the console or a game day's step."""
 
 from collections.abc import Collection, Iterator
 from datetime import timedelta

@@ -448,10 +448,9 @@ class SteadyStateRecord(Struct):
 
     def answered_outages(self) -> dict[str, Reason]:
         """Return the faults that took a whole service away, and have shown that it is needed, by target ID."""
-        reasons = dict[str, Reason]()
-        for name, record in self._probes().items():
-            reasons |= dict.fromkeys(record.verdict.needs, Reason(Code.COMPLETED, f"{name} failed without the target"))
-        return reasons
+        needed = (target for record in self._probes().values() for target in record.verdict.needs)
+        # The target's owner reads this reason, and may not learn the names of other namespaces' routes and journeys.
+        return dict.fromkeys(needed, Reason(Code.COMPLETED, "a journey or a caller's route failed without it"))
 
     def broken_traffic(self) -> dict[str, Reason]:
         """Find the faults that must end because requests to an affected Service are failing.

@@ -329,7 +329,7 @@ def test_who_migrates_finds_every_fault() -> None:
     found = installed("fault")
     assert named <= found.keys() | {"fixed-percent", "random-max-percent", "kill-all"}
     on_kubernetes = {name for name, plugin in found.items() if plugin.options.platform == "kubernetes"}
-    without_equivalent = {"exec", "job-suspend", "rollout-restart", "secret-fault", "test-pod"}
+    without_equivalent = {"exec", "job-suspend", "rollout-restart", "secret-fault", "service-outage", "test-pod"}
     packet_faults = {"outbound-blackhole", "packet-latency", "pod-blackhole"}
     assert on_kubernetes - named <= without_equivalent | packet_faults
 

@@ -172,8 +172,8 @@ def test_the_chart_grants_what_is_needed_and_nothing_else(
 def test_every_fault_is_injected_here_but_those_that_need_containers() -> None:
     injected = {one["with"]["fault"] for one in (*NAMESPACED.values(), *EVERYWHERE.values()) if "with" in one}
     packet_faults = ("packet-latency", "pod-blackhole", "outbound-blackhole")
-    assert injected == {*FAULTS} - {*OPENING, "container-crash", *packet_faults, "test-pod"}, (
-        "the others need a real node"
+    assert injected == {*FAULTS} - {*OPENING, "container-crash", *packet_faults, "test-pod", "service-outage"}, (
+        "the others need a real node; service-outage needs a journey, and has the permissions of scale-down"
     )
 
 

@@ -24,7 +24,7 @@ class ServiceOutage(ScaleDown):
     """Scale a Deployment or StatefulSet to zero, to learn whether a journey works without it.
 
     - The hold, 30 s by default, counts from when the last pod has gone. The first outage of a journey or a caller's
-      route ends it, and is the answer rather than a failure.
+      route ends it, and is an expected result.
     - Needs a covering journey with `outages: true`, and `simian-army/chaos.service-outage=enabled` on the workload
       itself. These lift `keep`, `spare_lone`, `max_percent`, disruption budgets and autoscalers' minimums.
     - Denied if a journey requires the workload or is failing, if measuring is off, or if a caller at any depth has

@@ -32,7 +32,7 @@ class _Place(Value):
 
 
 class JourneyNeeds(Struct):
-    """What the steps for one journey need. ``faults`` are the kinds that they inject, including their restarts."""
+    """Collects the needs of one journey's steps. ``faults`` are the kinds that they inject, including restarts."""
 
     fleet: Fleet
     journey: str

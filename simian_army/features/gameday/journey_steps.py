@@ -15,7 +15,8 @@ from simian_army.agent.game_day_steps import Step
 from simian_army.agent.temporary_monkeys import monkey_for_step
 from simian_army.app.cluster import kubernetes_of
 from simian_army.app.fleet import Fleet
-from simian_army.app.journey_tables import read_journey_table
+from simian_army.app.journey_tables import find_journey, read_journey_table
+from simian_army.app.journey_traffic import find_objection
 from simian_army.config.gameday import MOST_STEPS
 from simian_army.core.model.denial_keys import explain
 from simian_army.core.model.entities import Decision, Fault, Target
@@ -43,6 +44,7 @@ from simian_army.forecast.needs import as_if_labelled
 from simian_army.platforms.kubernetes.service_address import find_address
 from simian_army.platforms.kubernetes.settings import SANDBOX
 from simian_army.results.base.phrases import short_names
+from simian_army.results.base.result import ANY
 from simian_army.results.fleet.journey_table import JourneyTable
 from simian_army.safety.blast_radius import harmed_targets
 from simian_army.safety.budget import BudgetGuard
@@ -83,29 +85,47 @@ def suggest_for_journey(fleet: Fleet, name: str) -> JourneySuggestion:
 
     Raises:
         UsageError: there is no such journey, or it has an unknown name.
+        Refused: the journey would get no visits.
         LedgerError: the ledger cannot be read.
     """
     table = read_journey_table(fleet, name)
     if table.gaps:
         raise UsageError(f"it is unknown what the journey {name} covers: {table.gaps[0]}")
+    reach = find_journey(fleet, name)
+    if obstacle := find_objection(fleet, reach) or reach.obstacle:
+        raise Refused(f"the journey {name} cannot run: {obstacle}")
+
     planner = _Planner(fleet, name, JourneyNeeds(fleet, name))
-    rows = table.services
-    taken_away = [
-        row for row in rows if not (row.outage or row.is_required) and planner.add(OUTAGE_FAULT, row.workload)
-    ]
-    for row in rows:
+    cells = [(OUTAGE_FAULT, row) for row in table.services if not (row.outage or row.is_required)]
+    cells += [(DELAY_FAULT, row) for row in table.services if not (row.delay or row.is_needed)]
+    cells += [(POD_LOSS_FAULT, row) for row in table.services if not row.pod_loss]
+    # A step that left its cell empty may end the game day again, so it must not keep the others from running.
+    attempts = _latest_attempts(fleet)
+    cells.sort(key=lambda cell: attempts.get((cell[0], cell[1].workload), 0.0))
+
+    taken_away = set[str]()
+    for fault, row in cells:
         # A game day ends at its first failure, so a service that is wrongly listed as optional is never delayed.
-        is_dispensable = row.is_needed is False or (row.is_optional and row in taken_away)
-        if is_dispensable and not row.delay:
-            planner.add(DELAY_FAULT, row.workload)
-    for row in rows:
-        if not row.pod_loss:
-            planner.add(POD_LOSS_FAULT, row.workload)
+        is_dispensable = row.is_needed is False or (row.is_optional and row.workload in taken_away)
+        if fault == DELAY_FAULT and not is_dispensable:
+            continue
+        if planner.add(fault, row.workload) and fault == OUTAGE_FAULT:
+            taken_away.add(row.workload)
 
     if taken_away and not planner.is_sandbox:  # their results will call for delays, which must not need new values
         planner.needs.faults.update((DELAY_FAULT, RESTART_FAULT))
     waits = list(dict.fromkeys(planner.waits))
     return JourneySuggestion(table, planner.steps, planner.left_out, planner.needs, frozenset(planner.waivers), waits)
+
+
+def _latest_attempts(fleet: Fleet) -> dict[tuple[str, str], float]:
+    """Return the Unix time of each workload's latest fault of each kind within a day."""
+    since = fleet.context.clock.now() - timedelta(days=1)
+    latest = dict[tuple[str, str], float]()
+    for attempt in sorted(fleet.context.ledger.attempts(since), key=lambda attempt: attempt.at):
+        if attempt.at >= since and not attempt.is_restart:
+            latest |= {(attempt.kind, group): attempt.at.timestamp() for group in (attempt.group, *attempt.groups)}
+    return latest
 
 
 class _Denied(Refused):
@@ -174,6 +194,7 @@ class _Planner(Struct):
             params={"latency": "300ms"},
             hold=HOLD,
             measures=MeasureOptions(restart_callers=True),
+            expect=ANY,  # a delay that the journey does not feel fills its cell too
         )
         return SuggestedStep(step, f"Does the journey wait for {name}, although it can do without it?")
 

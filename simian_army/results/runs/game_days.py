@@ -88,7 +88,8 @@ def step_result(run: RunRecord, expect: str) -> Result:
     found = with_alerts(run_result(run), run.alerts)
     went_ahead = _went_ahead(run)
     if found.kind in ("failed", "inconclusive"):
-        return found
+        may_continue = expect == ANY and found.kind == "inconclusive" and _was_only_unfelt(run)
+        return as_untested(replace(found, state=DONE)) if may_continue else found
     if expect == REFUSED and went_ahead:
         names = join_first([*(fault.name for fault in run.injected), *run.would_be_injected], NAMED) or "a target"
         was = "was" if run.injected else "would be"
@@ -113,7 +114,14 @@ def is_untested(state: str, run: RunRecord, expect: str) -> bool:
     """
     was_denied = expect == ANY and not _went_ahead(run)
     was_unfelt = bool(run.injected) and all(fault.judgement.tested_nothing for fault in run.injected)
-    return state == DONE and (was_denied or was_unfelt) and not run.alerts
+    return state == DONE and (was_denied or was_unfelt or _was_only_unfelt(run)) and not run.alerts
+
+
+def _was_only_unfelt(run: RunRecord) -> bool:
+    """Return True if a run is inconclusive only because nothing felt its faults, such as a background call's delay."""
+    codes = {fault.judgement.coded_detail.code for fault in run.injected}
+    has_held = all(conclusion.result == "held" for conclusion in run.conclusions)
+    return codes == {Code.NOT_EXPOSED} and has_held and not run.alerts
 
 
 def _went_ahead(run: RunRecord) -> bool:

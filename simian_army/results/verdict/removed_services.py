@@ -1,4 +1,4 @@
-"""Read the evidence of a fault that took a whole service away. A journey's outage is then an answer, not a failure."""
+"""Read the evidence of a fault that took a whole service away. A journey's outage is then a result, not a failure."""
 
 import math
 

@@ -20,6 +20,7 @@ from tests.stories.pooled_caller import record_of, wait_for
 from tests.stories.shop import (
     DONE,
     FAILED,
+    OPT_IN,
     OPT_OUT,
     REFUSED,
     denials,
@@ -29,6 +30,7 @@ from tests.stories.shop import (
     result,
     revert_all,
     run_monkey,
+    workload,
 )
 
 pytestmark = pytest.mark.slow
@@ -47,10 +49,17 @@ def store(shop, monkeypatch):
         yield store
 
 
-def denied_by(store, name="payment", **settings):
+def denied_by(store, name="store/payment", **settings):
     with open_context(read_config(store.shop.config)) as context:
-        checked = preview_fault(context, FaultRequest("service-outage", f"store/{name}", **settings)).checked
+        checked = preview_fault(context, FaultRequest("service-outage", name, **settings)).checked
     return {decision.guard: decision.reason for decision in checked.decisions if not decision.allowed}
+
+
+def unclaimed_statefulset(labels=None):
+    statefulset = workload("StatefulSet", "db", {}, replicas=3)
+    statefulset["metadata"]["labels"] = labels or {OPT_IN: "enabled"}
+    statefulset["spec"]["template"]["spec"]["volumes"] = [{"name": "data", "emptyDir": {}}]
+    return statefulset
 
 
 def outcome(store):
@@ -109,6 +118,21 @@ def test_label_and_journey_lift_the_workloads_minimums(store):
     budget["metadata"]["namespace"] = "store"
     store.shop.create(budget)
     assert denied_by(store) == {}
+
+
+def test_another_faults_advice_never_adds_its_label(store):
+    store.shop.create(unclaimed_statefulset())
+    with open_context(read_config(store.shop.config)) as context:
+        checked = preview_fault(context, FaultRequest("pod-evict", "shop/db")).checked
+    (fix,) = (decision.fix.value for decision in checked.decisions if decision.guard == "data-loss")
+    assert "chaos.secret-fault" in fix
+    assert OUTAGE_LABEL not in fix
+
+
+def test_statefulset_without_a_claim_is_denied_whatever_its_labels(store):
+    store.shop.create(unclaimed_statefulset({OUTAGE_LABEL: "enabled"}))
+    store.configure(journey={"optional": ["shop/db"]})
+    assert "without a volume claim" in denied_by(store, "shop/db")["service-outage"]
 
 
 def test_other_guards_still_apply(store):

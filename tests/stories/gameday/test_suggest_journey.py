@@ -10,7 +10,7 @@ from simian_army.platforms.kubernetes.platform import Kubernetes
 from tests.stories.operators.fleet import as_operator
 from tests.stories.outage_store import OUTAGE_LABEL, open_store
 from tests.stories.pooled_caller import PROXY_PODS
-from tests.stories.shop import ALWAYS_BLACKOUT, DONE, FAILED, OPT_OUT, events, monkey
+from tests.stories.shop import ALWAYS_BLACKOUT, DONE, FAILED, OPT_OUT, events, monkey, revert_all, run_monkey
 
 pytestmark = pytest.mark.slow
 
@@ -100,11 +100,27 @@ def test_it_continues_after_a_failure(store):
     assert " analyse " in done.stderr
 
 
+def test_step_that_left_its_cell_empty_comes_last(store):
+    store.configure(monkey("down", "service-outage", hold="1h"), budget="cooldown: 0s, at_least_one: true")
+    store.label("email")
+    with store.shop.app() as app:
+        assert run_monkey(app, "down").taken
+        revert_all(app)
+    assert steps_in(store.run("suggest", "--journey", "order").stdout)[-1] == ("service-outage", "email")
+
+
 def test_steps_fit_into_the_budget(store):
     store.configure(budget="per_day: 1")
     done = store.run("suggest", "--journey", "order")
     assert steps_in(done.stdout) == [("service-outage", "email")]
     assert "per_day" in done.stderr
+
+
+def test_without_steps_it_shows_the_table_and_writes_no_file(store):
+    store.configure(budget="per_day: 0")
+    done = store.run("suggest", "--journey", "order", "-o", "day.yaml")
+    assert "required (declared)" in done.stdout
+    assert not (store.shop.folder / "day.yaml").exists()
 
 
 @pytest.mark.parametrize(("label", "value"), [(OPT_OUT, "true"), (OUTAGE_LABEL, "disabled")])

@@ -316,6 +316,14 @@ def test_game_day_whose_probe_feels_no_delay_is_inconclusive(shop, page):
     assert "restart_callers: true" in str(report["steps"][0]["verdict"]["explanation"]["next"])
 
 
+def test_delay_that_nothing_feels_is_not_tested_under_expect_any(shop, page):
+    step = "{fault: service-latency, target: service shop/web, params: {latency: 600}, hold: 12s, expect: any}"
+    code, report = GameDays(shop).run(step, steady_state=f"[{{http: '{page.url}'}}]")
+    assert code == 0
+    assert states(report) == ["done"]
+    assert report["verdict"]["result"] == "not tested"
+
+
 @pytest.mark.parametrize(
     ("setting", "outcome"),
     [("restart_callers", ("passed", CALLER_PASSED)), ("callers", ("not tested", NOT_EXPOSED))],

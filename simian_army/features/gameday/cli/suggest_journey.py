@@ -16,6 +16,7 @@ from simian_army.features.gameday.journey_needs import JourneyNeeds
 from simian_army.features.gameday.journey_steps import JourneySuggestion, LeftOut, suggest_for_journey
 from simian_army.features.gameday.suggested_steps import comment_lines, step_lines
 from simian_army.terminal import output
+from simian_army.terminal.journey_table import print_journey_table
 
 NAMED = 5
 """The most workloads that one line names."""
@@ -55,12 +56,12 @@ def _game_day_text(suggestion: JourneySuggestion) -> str:
 
 def _print_instructions(suggestion: JourneySuggestion, file: Path | None) -> None:
     journey = suggestion.table.journey
-    show_table = simian("coverage --journey {}", journey)
     if not suggestion.steps:
         state = "No step is possible for the remaining cells" if suggestion.left_out else "No cell needs another step"
-        output.say(f"{state} of {journey}.", "bold")
+        print_journey_table(suggestion.table)
+        output.say("")
+        output.say(f"{state}.", "bold")
         _print_left_out(suggestion.left_out)
-        output.remedy(show_table, "To see the table, run", 0)
         return
 
     steps = counted(len(suggestion.steps), "step")
