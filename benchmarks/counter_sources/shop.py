@@ -1,4 +1,4 @@
-"""A Flask application that calls itself through the Service's address. It runs under ``opentelemetry-instrument``.
+"""A Flask application that is both a server and a client of the Service. It runs under ``opentelemetry-instrument``.
 
 The file ``fault`` in the working directory decides how it responds, and ``hosts`` replaces the cluster's DNS.
 """

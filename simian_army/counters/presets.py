@@ -141,7 +141,7 @@ _TABLE = (
         counted_by="client",
         metric="http_client_request_duration_seconds_count",
         services=_called_host("server_address"),
-        # A refusal or a timeout has no status. `error_type` alone would include 4xx, which is no outage.
+        # A refusal or a timeout has no status. `error_type` alone would include 4xx, which is not an outage.
         failures=('http_response_status_code=~"5..|"', 'http_response_status_code=~"2..", error_type!=""'),
         run_with="Python SDK 1.46, Java agent 2.34",
     ),

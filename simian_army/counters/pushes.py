@@ -7,7 +7,7 @@ scrapes in four repeat the previous value, which would look like vanished traffi
 import math
 from collections import defaultdict
 from collections.abc import Sequence
-from itertools import pairwise
+from itertools import islice, pairwise
 from statistics import median_low
 
 from simian_army.core.util.grouping import group_by
@@ -31,8 +31,8 @@ FEWEST_PER_PUSH = 2
 BUSY_PER_PUSH = 10
 """Counts that usually rise by this much never stand still by chance."""
 
-LATEST_CHANGES = 10
-"""The changes that decide the phase, which drifts slowly."""
+ENOUGH_CHANGES = 10
+"""The consecutive changes that show a rhythm or its phase. The phase drifts, so the latest ones decide it."""
 
 
 class _Rhythm(Value):
@@ -73,6 +73,11 @@ def at_push_times(samples: RequestSamples, baseline_end: float) -> RequestSample
     return RequestSamples(thin(samples.requests), thin(samples.errors), thin(samples.unrouted), thin(samples.ambiguous))
 
 
+def _rose_at_first_scrapes(series: Series) -> bool:
+    values = [value for _, value in islice(series.samples, ENOUGH_CHANGES)]
+    return len(set(values)) == ENOUGH_CHANGES
+
+
 def _find_rises(counters: Sequence[Series], *, is_young: bool) -> dict[float, float]:
     """Return how much one target's counters changed, by the time of the scrape. Young ones began with a push."""
     rises = defaultdict[float, float](float)
@@ -87,6 +92,8 @@ def _find_rises(counters: Sequence[Series], *, is_young: bool) -> dict[float, fl
 
 def _find_rhythm(counters: Sequence[Series], baseline_end: float, *, is_young: bool) -> _Rhythm | None:
     """Return the rhythm in which one target's counters change, or None if they may change at every scrape."""
+    if any(map(_rose_at_first_scrapes, counters)):  # the usual case, which is cheap to recognise
+        return None
     rises = _find_rises(counters, is_young=is_young)
     changes = sorted(time for time in rises if is_young or time <= baseline_end)
     interval = scrape_interval(counters)
@@ -108,6 +115,6 @@ def _find_rhythm(counters: Sequence[Series], baseline_end: float, *, is_young: b
 
     last_push = max(rises) + (step - 0.5) * interval if usual_rise >= BUSY_PER_PUSH else math.inf
     later_phase = _Rhythm(changes[-1] + slack * interval, interval, step, last_push)
-    if any(map(later_phase.has_push, changes[-LATEST_CHANGES:])):
+    if any(map(later_phase.has_push, changes[-ENOUGH_CHANGES:])):
         return later_phase
     return _Rhythm(changes[-1], interval, step, last_push)
