@@ -1,6 +1,6 @@
 """Find out which receivers Alertmanager notifies of the alerts that a game day expects."""
 
-from collections.abc import Iterator, Sequence
+from collections.abc import Callable, Iterator, Sequence
 from typing import Any
 
 import msgspec
@@ -9,10 +9,21 @@ from msgspec import Struct
 from simian_army.core.evidence.alerts import AlertRouting
 from simian_army.core.util.conversion import Decoder, create_decoder
 from simian_army.core.util.text import join_first
+from simian_army.core.util.values import Value
 from simian_army.platforms.probe_server import Pairs, ProbeServer
 
 LISTED = 3
 """The maximum number of receivers or time intervals that a message names."""
+
+
+class RouteCheck(Value):
+    """The check that a ``receiver``, or any if that is empty, gets an alert.
+
+    ``parse_yaml`` reads the configuration of an Alertmanager that is too old to report muted routes.
+    """
+
+    receiver: str
+    parse_yaml: Callable[[str], Any]
 
 
 class _Receiver(Struct):
@@ -48,14 +59,15 @@ _groups_decoder = create_decoder(list[_Group])
 _status_decoder = create_decoder(_ServerStatus)
 
 
-def read_routing(server: ProbeServer, params: Pairs, alerts: Sequence[Alert], wanted: str) -> AlertRouting | None:
-    """Return whether the ``wanted`` receiver, or else any, gets one of the ``alerts`` that ``params`` selected.
+def read_routing(server: ProbeServer, params: Pairs, alerts: Sequence[Alert], check: RouteCheck) -> AlertRouting | None:
+    """Return whether the wanted receiver gets one of the ``alerts`` that ``params`` selected.
 
     Return None if the server names no receivers, and none is wanted.
 
     Raises:
         PlatformError: Alertmanager cannot be read.
     """
+    wanted = check.receiver
     routed = sorted({receiver.name for alert in alerts for receiver in alert.receivers})
     if wanted and wanted not in routed:
         detail = f"Alertmanager routes the alert to {_names(routed) or 'no receiver'}, and not to {wanted}"
@@ -71,7 +83,7 @@ def read_routing(server: ProbeServer, params: Pairs, alerts: Sequence[Alert], wa
         return AlertRouting("missed", detail=detail)
 
     reports_muting = all(alert.status and alert.status.muted_by is not None for alert in alerts)
-    uncertain = set() if reports_muting else _read_receivers_with_intervals(server)
+    uncertain = set() if reports_muting else _read_receivers_with_intervals(server, check)
     if uncertain.issuperset(candidates):
         detail = f"a time interval may mute {_names(candidates)}, but Alertmanager reports that only since version 0.28"
         return AlertRouting("unknown", detail=detail)
@@ -102,12 +114,10 @@ def _read_muted(server: ProbeServer, params: Pairs) -> dict[str, set[str]]:
     return {name: intervals for name, intervals in muted.items() if name not in notified}
 
 
-def _read_receivers_with_intervals(server: ProbeServer) -> set[str]:
+def _read_receivers_with_intervals(server: ProbeServer, check: RouteCheck) -> set[str]:
     """Return the receivers that have a route with time intervals in the server's configuration."""
-    import yaml  # only an old Alertmanager needs it
-
     text = read_json(server, "status", (), _status_decoder).config.original
-    return set(_receivers_with_intervals(yaml.safe_load(text)["route"], ""))
+    return set(_receivers_with_intervals(check.parse_yaml(text)["route"], ""))
 
 
 def _receivers_with_intervals(route: Any, inherited: str) -> Iterator[str]:

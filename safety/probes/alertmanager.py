@@ -11,7 +11,7 @@ from simian_army.core.util.text import join_first
 from simian_army.core.util.values import Value
 from simian_army.platforms.probe_server import Pairs, ProbeServer
 from simian_army.platforms.promql import Query
-from simian_army.safety.probes.alert_routes import Alert, read_json, read_routing
+from simian_army.safety.probes.alert_routes import Alert, RouteCheck, read_json, read_routing
 from simian_army.safety.probes.probe import Limit, ProbeRequest, ProbeResult, filled
 
 NO_ALERT = Limit("no alert", high=0, unit="alerts")
@@ -29,7 +29,7 @@ class AlertmanagerProbe(Value):
     Silenced and inhibited alerts are ignored by default. ``always_firing`` selects a heartbeat alert. If that alert is
     not firing, Alertmanager may not be receiving any alerts, so the probe is inconclusive.
 
-    ``receiver`` is set only for an expected alert, whose routing is then read too. An empty one accepts any receiver.
+    ``routes`` is set only for an expected alert, whose routing is then read too.
     """
 
     server: ProbeServer
@@ -37,7 +37,7 @@ class AlertmanagerProbe(Value):
     silenced: bool = False
     inhibited: bool = False
     always_firing: Query | None = None
-    receiver: str | None = None
+    routes: RouteCheck | None = None
 
     @property
     def same_for_all(self) -> bool:
@@ -55,7 +55,7 @@ class AlertmanagerProbe(Value):
         if isinstance(matchers, ProbeResult):
             return matchers
         always_firing = self.always_firing.text if self.always_firing else ""
-        options = f"{self.silenced} {self.inhibited} {self.receiver!r}"
+        options = f"{self.silenced} {self.inhibited} {self.routes and self.routes.receiver!r}"
         key = ("alertmanager", *self.server.key, options, always_firing, *matchers)
         where = f"{self.where}: {', '.join(matchers)}"
         return ProbeRequest(key, where, self.server.timeout, partial(self._check, matchers), NO_ALERT)
@@ -66,7 +66,7 @@ class AlertmanagerProbe(Value):
         alerts = self._firing_alerts(params)
         if alerts:
             words = f"{self.where}: alerts matching {query} are firing: {_list(alerts)}"
-            routing = None if self.receiver is None else read_routing(self.server, params, alerts, self.receiver)
+            routing = read_routing(self.server, params, alerts, self.routes) if self.routes else None
             return ProbeResult(fine=False, words=words, value=len(alerts), routing=routing)
         # A silenced or inhibited heartbeat alert still shows that alerts reach Alertmanager.
         if self.always_firing and not self._firing_alerts(_select([self.always_firing.text])):

@@ -8,8 +8,10 @@ from __future__ import annotations
 
 from collections.abc import Callable, Mapping
 from functools import partial
+from pathlib import Path
 from typing import TYPE_CHECKING, cast
 
+from simian_army.config import yaml_text
 from simian_army.config.changes import SecretReader
 from simian_army.config.gameday_probes import GameDayProbe
 from simian_army.config.probe_limits import limits_of, with_limits
@@ -20,6 +22,7 @@ from simian_army.core.util.values import Value, replace
 from simian_army.platforms.kubernetes.nodes import NodeConditions
 from simian_army.platforms.kubernetes.workload_reader import WorkloadReader
 from simian_army.platforms.probe_server import Credentials, ProbeServer, Sign
+from simian_army.safety.probes.alert_routes import RouteCheck
 from simian_army.safety.probes.alertmanager import AlertmanagerProbe
 from simian_army.safety.probes.cluster import NodeProbe, WorkloadProbe
 from simian_army.safety.probes.probe import ConfiguredProbe, Probe
@@ -66,7 +69,7 @@ class ProbeFactory(Value):
                 self.server(name), section.matchers, section.silenced, section.inhibited, section.always_firing
             )
             if isinstance(section, GameDayProbe) and section.fires_within:
-                return replace(probe, receiver=section.receiver)
+                return replace(probe, routes=route_check(section.receiver))
             return probe
         return self._web_page(name)
 
@@ -124,6 +127,11 @@ class ProbeFactory(Value):
         ca = str((self.reader.loaded.file.parent / section.ca).absolute()) if section.ca else ""
         sign = _signer(section, self.reader.loaded)
         return ProbeServer(section.url, self.clock, credentials, ca, section.seconds, sign, login=first)
+
+
+def route_check(receiver: str) -> RouteCheck:
+    """Return the check that this receiver, or any if it is empty, gets an expected alert."""
+    return RouteCheck(receiver, lambda text: yaml_text.parse(Path("Alertmanager's configuration"), text)[0])
 
 
 def probes_guard(factory: ProbeFactory, runner: ProbeRunner) -> ProbesGuard:

@@ -28,6 +28,7 @@ from simian_army.app.context import open_context, read_config
 from simian_army.app.monitoring import Monitoring, start_monitoring
 from simian_army.core.events.event import AuditEvent, Phase
 from simian_army.core.events.payloads.faults import EndData
+from simian_army.core.plugins.discovery import Plugin
 from simian_army.core.util.errors import ConfigError, LedgerError
 from simian_army.ledger.ledger import SqlLedger
 from simian_army.monitoring.notifications.apprise import AppriseNotifier
@@ -230,7 +231,7 @@ def test_broken_notifiers_and_metrics_stop_no_agent(
     def fail(*_: object, **__: object) -> Any:
         raise RuntimeError("it is broken")
 
-    broken = SimpleNamespace(make=lambda **_: SimpleNamespace(send=fail))
+    broken = Plugin("notifier", "apprise", "tests", make=lambda **_: SimpleNamespace(send=fail))
     monkeypatch.setattr("simian_army.app.notices.installed", lambda _: {"apprise": broken} if is_installed else {})
     monkeypatch.setattr("simian_army.monitoring.metrics._recovery_seconds", fail)
     with structlog.testing.capture_logs() as logs, start_agent(shop, notify(web_hook, "[injected]")) as agent:

@@ -11,6 +11,7 @@ import pytest
 from hypothesis import given, settings
 from hypothesis import strategies as st
 
+from simian_army.app.probes import route_check
 from simian_army.core.evidence.alerts import AlertRouting
 from simian_army.platforms.promql import matcher, parse
 from simian_army.safety.probes.alertmanager import AlertmanagerProbe
@@ -79,7 +80,8 @@ def test_expected_alert_needs_a_receiver_that_is_not_muted(alertmanager: str) ->
     assert server(f"{alertmanager}/api/v2/alerts").post_json(alerts).status == 200
 
     def check(name: str, receiver: str | None = ""):
-        return run_probe(AlertmanagerProbe(server(alertmanager), (matcher(f"alertname={name}"),), receiver=receiver))
+        routes = None if receiver is None else route_check(receiver)
+        return run_probe(AlertmanagerProbe(server(alertmanager), (matcher(f"alertname={name}"),), routes=routes))
 
     assert check("Paged", "pager").routing == AlertRouting("seen", ("pager",))
     assert check("Unrouted").routing == AlertRouting("seen", ("null",))
