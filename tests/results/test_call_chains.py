@@ -3,6 +3,8 @@
 import pytest
 
 from simian_army.core.events.event import NO_RUN, EventFactory, Phase
+from simian_army.core.evidence.fault_evidence import SharedFailure
+from simian_army.core.evidence.restart_problems import LastChange, RestartProblem, Symptom
 from simian_army.core.model.call_paths import CallPath
 from simian_army.core.model.entities import Target
 from simian_army.core.util.values import replace
@@ -45,3 +47,13 @@ def test_route_covers_the_callers_on_its_paths_only_if_it_uses_the_target(known_
 
     assert verdict.workloads[WEB].shown_qualifier == qualifier
     assert verdict.unmeasured_callers == ((CART,) if qualifier else ())
+
+
+@pytest.mark.parametrize(("shared", "result"), [((), "failed"), ((SharedFailure(PORTAL, "another"),), "inconclusive")])
+def test_stand_in_that_fails_after_a_restart_is_not_blamed_on_one_of_two_runs(shared, result):
+    problem = RestartProblem(CART, Symptom.FAILING, LastChange.FIRST_RESTART, "9 of 10 requests failed")
+    probes = (route(CART, path=STAND_IN),)
+
+    verdict = decide(evidence(*WORKLOADS, probes=probes, restart_problems=(problem,), shared_failures=shared))
+
+    assert verdict.workloads[CART].result == result

@@ -260,8 +260,12 @@ def restart_harm(evidence: FaultEvidence) -> Iterator[Failure]:
     # A caller that was healthy after its first restart, and has not been restarted since, was not harmed by a restart.
     follows_restart = any(problem.after is not LastChange.RESTORATION for problem in harmed)
     code = Code.RESTART_HARM if follows_restart else Code.STEADY_STATE_BROKEN
+    # A failure that another run shares is known by the workload that got the requests.
+    shared = {probe.workload: probe.recipient for probe in evidence.probes if probe.recipient in _shared(evidence)}
     for problem in harmed:
-        yield _failure_of(problem.caller, Reason(code, str(problem)), AT_DEADLINE)
+        failure = _failure_of(problem.caller, Reason(code, str(problem)), AT_DEADLINE)
+        is_shared = problem.symptom is Symptom.FAILING and problem.caller in shared
+        yield replace(failure, seen_in=shared[problem.caller]) if is_shared else failure
 
 
 def _broke_during_restarts(evidence: FaultEvidence) -> bool:
