@@ -6,7 +6,8 @@ breaks down, that is recorded, and the experiment is repeated on a fresh one.
 
 from __future__ import annotations
 
-from collections.abc import Collection, Generator, Iterator, Mapping, Sequence
+from collections.abc import Collection, Iterator, Mapping, Sequence
+from functools import partial
 
 from msgspec import Struct
 
@@ -14,15 +15,17 @@ from simian_army.core.model.resilience.experiments import Experiment
 from simian_army.core.model.resilience.settings import OUTAGE
 from simian_army.core.util.values import replace
 from simian_army.features.resilience.fixes import Fix, NoLivenessProbes
-from simian_army.features.resilience.harness.messages import FORWARD, REFUSE, Step
-from simian_army.features.resilience.observations.outage import Outage, ProbeRestart, Relapse, Trait
+from simian_army.features.resilience.harness.messages import REFUSE
+from simian_army.features.resilience.observations.outage import Outage, Trait
 from simian_army.features.resilience.observations.timeline import Period
 from simian_army.features.resilience.observations.traffic import Route, finished
 from simian_army.features.resilience.observations.usage import Usage
 from simian_army.features.resilience.planning.plan import Dependency, Plan
 from simian_army.features.resilience.procedures.context import ExperimentContext, traffic
-from simian_army.features.resilience.procedures.failure import ExperimentAttempt, Failure, Unhealthy
-from simian_army.features.resilience.procedures.periods import SETTLE, Condition, hold, watch
+from simian_army.features.resilience.procedures.failure import ExperimentAttempt, Failure
+from simian_army.features.resilience.procedures.outage_trial import OutageTrial
+from simian_army.features.resilience.procedures.periods import SETTLE, hold, watch
+from simian_army.features.resilience.procedures.probe_controls import with_readiness_control
 from simian_army.features.resilience.procedures.survey import survey
 from simian_army.features.resilience.replica import NotApplicable, NotTested, Replica
 
@@ -91,30 +94,23 @@ class DependencyProcedure(Struct):
             )
             yield failure.observe(ExperimentAttempt(self.context, failure, experiment, self.usage, replica))
             return
-        attempt, outage = yield from self._attempt(experiment, known)
-        restart = outage.last_period.restart
-        # A probe may fail on purpose once the server is read-only, so that a restart replaces the connections.
-        if restart and restart.cause == "probe" and failure.traits & Trait.RUNNING and not self.changes:
-            period = replace(outage.period, ended=outage.last_period.ended, restart=restart)
-            first = replace(outage, probe_restart=_explain_restart(attempt, period, restart.container))
-            yield first
+
+        trial = OutageTrial(partial(self._attempt, experiment, known))
+        idle = self.context.take(self.usage.name, *self.changes)
+        if idle and self.survived and not failure.fills_pool:
+            yield from trial.run_on_shared(idle, self.survived)
+        if trial.needs_fresh_replica:
+            unused = None if self.survived else idle
+            self.survived = ()
+            yield from trial.run_on_fresh(unused or self._serve())
+        if trial.was_restarted_by_probe and not self.changes:
+            yield trial.explain_restart()
             self.changes = (NoLivenessProbes(),)
-            attempt, outage = yield from self._attempt(experiment, known, first)
-        self.usage = outage.usage
+            yield from trial.run_on_fresh(self._serve())
+
         is_shared = bool(self.survived)
-        if outage.recovery and not failure.fills_pool and attempt.has_recovered(outage.recovery):
-            self.context.offer(attempt.replica)
-            self.survived += (outage,)
-        has_turned_unready = outage.period.unready and not outage.period.restart
-        if has_turned_unready and failure.traits & Trait.RUNNING and self.usage.is_dispensable:
-            if not (is_shared or outage.period.has_occupied_workers):
-                outage = replace(outage, unready_without_requests=True)
-            elif "readiness-follows-dependency" not in known:
-                yield outage
-                outage = replace(
-                    outage, unready_without_requests=_turns_unready_without_requests(attempt, outage.period)
-                )
-        yield outage
+        self._conclude(trial.attempt, trial.outage)
+        yield from with_readiness_control(trial.attempt, trial.outage, known, is_shared=is_shared)
 
     def applies(self, experiment: Experiment) -> bool:
         """Return whether an experiment could show anything, according to what is known so far."""
@@ -141,54 +137,21 @@ class DependencyProcedure(Struct):
         if experiment.routes and useful.isdisjoint(experiment.routes):
             raise NotApplicable(f"requests to {experiment.routes[0]} do not use {usage.label}")
 
-    def _attempt(
-        self, experiment: Experiment, known: Collection[str], first: Outage | None = None
-    ) -> Generator[Outage, None, tuple[ExperimentAttempt, Outage]]:
-        """Yield the observations as they grow, and return the whole. They keep a ``first`` attempt's restarts."""
+    def _serve(self) -> Replica:
+        return self.context.serve(self.usage.name, *self.changes)
+
+    def _attempt(self, experiment: Experiment, known: Collection[str], replica: Replica) -> ExperimentAttempt:
         failure = self.failures[experiment.event]
-        relapse = first.relapse if first else None
+        return ExperimentAttempt(
+            self.context, failure, experiment, self.usage, replica, self.changes, "no-reconnect" in known
+        )
 
-        def attempt_on(replica: Replica) -> ExperimentAttempt:
-            return ExperimentAttempt(
-                self.context, failure, experiment, self.usage, replica, self.changes, "no-reconnect" in known
-            )
-
-        idle = self.context.take(self.usage.name, *self.changes)
-        if idle and self.survived and not failure.fills_pool:
-            attempt = attempt_on(idle)
-            outage = yield from self._attempt_on_shared(attempt)
-            if not (relapse := outage.relapse):
-                return attempt, outage
-            yield outage
-        unused = None if self.survived else idle
-        self.survived = ()
-        attempt = attempt_on(unused or self.context.serve(self.usage.name, *self.changes))
-        try:
-            outage = failure.observe(attempt)
-        except Unhealthy:
-            self.context.expect_serving(attempt.replica)
-            raise
-        outage = replace(outage, relapse=relapse, probe_restart=first.probe_restart if first else None)
-        yield outage
-        return attempt, attempt.recover(outage)
-
-    def _attempt_on_shared(self, attempt: ExperimentAttempt) -> Generator[Outage, None, Outage]:
-        """If the replica breaks down, return only that, as a relapse: an earlier experiment may have caused it."""
-        try:
-            outage = attempt.failure.observe(attempt)
-        except Unhealthy:
-            outage = self.survived[-1]
-            period = attempt.replica.period_since(outage.last_period.began)
-        else:
-            if not outage.period.restart:
-                yield outage
-            outage = attempt.recover(outage)
-            period = outage.last_period
-            if not period.restart:
-                return outage
-        change = f"{outage.name} had ceased to {outage.verb}" if outage.recovery else outage.onset
-        relapse = Relapse(tuple(each.experiment for each in self.survived), change, period)
-        return attempt.observed(Period(period.ended, period.ended), relapse=relapse)
+    def _conclude(self, attempt: ExperimentAttempt, outage: Outage) -> None:
+        """Keep what an outage revealed about the dependency, and share its replica if that has recovered."""
+        self.usage = outage.usage
+        if outage.recovery and not attempt.failure.fills_pool and attempt.has_recovered(outage.recovery):
+            self.context.offer(attempt.replica)
+            self.survived += (outage,)
 
 
 def _applicable(failures: Mapping[str, Failure], usage: Usage) -> Mapping[str, Failure]:
@@ -225,43 +188,3 @@ def needs_refusal(failure: Failure, usage: Usage, plan: Plan) -> bool:
 def _describe(failure: Failure, experiment: Experiment, dependency: str) -> str:
     route = f" under requests to {experiment.routes[0]}" if failure.is_per_route and experiment.routes else ""
     return f"{dependency} {failure.activity}{route}"
-
-
-def _explain_restart(attempt: ExperimentAttempt, period: Period, container: str) -> ProbeRestart:
-    """Find out whether the failure alone causes a restart, or the load alone, or only both together."""
-    if not period.has_occupied_workers:
-        return ProbeRestart(container, period)
-    attempt.context.announce("finding out why the liveness probe failed")
-    seconds = max(attempt.probe_window, period.seconds)
-    replica = attempt.context.serve(attempt.usage.name)
-    with replica.waiting("a probe to fail under load alone", seconds):
-        load = hold(replica, attempt.step._replace(mode=FORWARD), seconds)
-    if load.restart:
-        replica = attempt.context.serve(attempt.usage.name)
-    quiet = _fail_without_requests(attempt, replica, seconds)
-    return ProbeRestart(container, period, without_requests=bool(quiet.restart), when_healthy=bool(load.restart))
-
-
-def _turns_unready_without_requests(attempt: ExperimentAttempt, period: Period) -> bool:
-    """Return whether the failure makes a fresh replica unready while no request occupies its workers."""
-    attempt.context.announce("finding out why the readiness probe failed")
-    seconds = attempt.probe_window + period.unready_after
-    replica = attempt.context.serve(attempt.usage.name, *attempt.changes)
-    quiet = _fail_without_requests(attempt, replica, seconds, lambda each: each.unready)
-    if quiet.restart:
-        raise NotTested(f"a second {attempt.context.nouns.replica} was restarted by a probe; run the test again")
-    return bool(quiet.unready)
-
-
-def _fail_without_requests(
-    attempt: ExperimentAttempt, replica: Replica, seconds: float, is_known: Condition | None = None
-) -> Period:
-    hold(replica, Step(), attempt.settings.request_timeout, lambda _: not replica.tick.waiting)
-    with replica.waiting("a probe to fail without requests", seconds):
-        period = hold(replica, Step(mode=attempt.failure.mode), seconds, is_known)
-    if period.restart and period.restart.cause != "probe":
-        raise NotTested(
-            f"a probe failed, and a second {attempt.context.nouns.replica} exited (code {period.restart.exit_code}) "
-            f"after {attempt.usage.label} began to {attempt.failure.verb}; look for a crash in the service's logs"
-        )
-    return period
