@@ -109,6 +109,11 @@ class PodWatch(Struct):
     _lock: threading.RLock = field(default_factory=threading.RLock)
     _checking: threading.Lock = field(default_factory=threading.Lock)
 
+    @property
+    def watched_faults(self) -> list[WatchedFault]:
+        """The faults whose pods are being watched. The list is a copy, because other threads add and remove faults."""
+        return list(self._faults.values())
+
     def poll(self, tracked: TrackedFault, _signals: Signals) -> bool:
         """Wait for the pods of a fault that went as planned or was taken over, and for a failure's Events."""
         ended = tracked.ended
@@ -208,7 +213,7 @@ class PodWatch(Struct):
         To get the tasks for just one fault, pass that fault as ``held``. This method never blocks. The caller must run
         every callback, because each one releases a lock that this method acquired.
         """
-        faults = [self._faults.get(held.key)] if held else list(self._faults.values())
+        faults = [self._faults.get(held.key)] if held else self.watched_faults
         steps = [(watched, self._next_read(watched)) for watched in faults if watched]
 
         reads = list[Callable[[], None]]()
@@ -226,14 +231,14 @@ class PodWatch(Struct):
         A check is due if a pod has restarted since the previous check and no check is running. Before returning True,
         this method acquires a lock, which the caller must release by calling ``check``.
         """
-        due = any(watched.has_new_restarts() for watched in list(self._faults.values()))
+        due = any(watched.has_new_restarts() for watched in self.watched_faults)
         return due and self._checking.acquire(blocking=False)
 
     def check(self) -> list[tuple[Key, str]]:
         """Revert the faults whose pods have newly crashed. Return each such fault's key, with each failed workload."""
         failures = list[tuple[Key, str]]()
         try:
-            for watched in list(self._faults.values()):
+            for watched in self.watched_faults:
                 with self._lock:
                     if not watched.has_new_restarts():
                         continue
@@ -426,7 +431,7 @@ class PodWatch(Struct):
             if watched is None:
                 return
             watched.finished = self.context.clock.now()
-            oldest = min((other.injected for other in list(self._faults.values())), default=watched.finished)
+            oldest = min((other.injected for other in self.watched_faults), default=watched.finished)
             finished = [*self._finished, watched] if watched.is_injected else self._finished
             self._finished = [other for other in finished if other.finished and other.finished > oldest]
             for group in watched.histories:

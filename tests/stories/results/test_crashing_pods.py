@@ -122,7 +122,7 @@ def hold_to_the_end(shop, app, run, restarts):
 
     def are_seen():
         app.fault_holder.tick()
-        (watched,) = app.fault_holder.evidence.pods._faults.values()
+        (watched,) = app.fault_holder.evidence.pods.watched_faults
         return watched.callers is not None and watched.checked_restarts >= restarts
 
     until("the restarts to be seen", are_seen)

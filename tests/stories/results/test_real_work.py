@@ -292,7 +292,7 @@ def test_release_excuses_only_its_callers_on_the_same_node(shop, prometheus, rel
     with shop.app() as app:
         run, _ = inject(app, "cordon-all")
         pods = app.fault_holder.evidence.pods
-        wait_for(app, "the pods", lambda: all(watched.callers is not None for watched in pods._faults.values()))
+        wait_for(app, "the pods", lambda: all(watched.callers is not None for watched in pods.watched_faults))
         wait_for(app, "the pods", lambda: all(history.ready for history in pods._histories.values()))
         new_version = {"spec": {"nodeSelector": {"kubernetes.io/hostname": "node-b"}}}
         shop.change("Deployment", released, {"spec": {"template": new_version}})
@@ -422,7 +422,7 @@ def test_errors_after_a_later_fault_on_a_dependency_do_not_fail_the_earlier_one(
         first = wait_for_hung_requests(app, "evict-front")
         second = wait_for_hung_requests(app)
         pods = app.fault_holder.evidence.pods
-        wait_for(app, "the callers", lambda: all(watched.callers is not None for watched in pods._faults.values()))
+        wait_for(app, "the callers", lambda: all(watched.callers is not None for watched in pods.watched_faults))
         prometheus.outages.append(("front", shop.clock.now().timestamp() + 100))
         skip_time(shop, app, 190)
         assert verdict_of(app, first).kind == "inconclusive"
@@ -499,7 +499,7 @@ def test_counted_errors_of_a_caller_that_was_scaled_to_zero_fail_nothing(shop, p
     with shop.app() as app:
         run, injected = inject(app)
         pods = app.fault_holder.evidence.pods
-        wait_for(app, "the pods", lambda: all(watched.callers is not None for watched in pods._faults.values()))
+        wait_for(app, "the pods", lambda: all(watched.callers is not None for watched in pods.watched_faults))
         wait_for(app, "the pods", lambda: all(history.ready for history in pods._histories.values()))
         shop.change("Deployment", "front", {"spec": {"replicas": 0}})
         assert shop.server.settle(BUSY)
