@@ -184,7 +184,8 @@ def _read_params(visit: Visit, options: FaultOptions) -> dict[str, object]:
 def _describe_need(need: Need) -> str:
     """Describe a need for a user of the form, which has the fault's parameters but not all of the command's options."""
     if need.kind == "parameter":
-        return f"{need.text} (`{need.option}` in `simian inject`)"
+        name, is_set, value = need.option.removeprefix("--set ").partition("=")
+        return f"{need.text}. To allow it, " + (f"set `{name}` to {value}" if is_set else f"use `simian inject {name}`")
     return f"{need.text}: `{need.command}`" if need.command else need.text
 
 

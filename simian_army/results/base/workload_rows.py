@@ -9,6 +9,9 @@ from simian_army.core.util.values import Value, replace
 from simian_army.results.base.explanation import Explanation
 from simian_army.results.base.phrases import duration_text
 
+SEE_ALL = "To see all failures"
+"""The step that stands in for the commands of many failures, in an output that has no table."""
+
 
 class WorkloadRow(Value):
     """One workload's worst result in a run, with an ``explanation`` that is only about that workload.
@@ -81,6 +84,6 @@ def above_table(explanation: Explanation, table: Sequence[WorkloadRow]) -> Expla
     return replace(
         explanation,
         cause="" if any(each.cause == explanation.cause for each in folded) else explanation.cause,
-        next=tuple(step for step in explanation.next if step not in steps),
+        next=tuple(step for step in explanation.next if step not in steps and not (table and step.text == SEE_ALL)),
         details=tuple(detail for detail in explanation.details if detail not in details),
     )

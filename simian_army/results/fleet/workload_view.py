@@ -86,6 +86,9 @@ class MonkeyPlan(Plan):
         clauses = (
             f"{monkey} may inject {faults}",
             "and evict all its pods before and after the fault" if self.restarts else "",
+            "if the guards allow that for every workload there"
+            if self.is_incidental and self.role == "affected"
+            else "",
             "after a rollout" if self.after_rollouts else "",
             "with no run scheduled" if self.faults and not (self.next_run or self.after_rollouts) else "",
             "subject to approval" if self.needs_approval else "",
@@ -278,7 +281,7 @@ def _is_lifted(denial: Denial, workload: str, records: FleetRecords, *, is_halte
 def _with_records(plan: MonkeyPlan, workload: str, records: FleetRecords, *, is_halted: bool) -> MonkeyPlan:
     """Add the denials that come from the ledger and the halts to an eligible plan, or else its next run."""
     if plan.code != codes.ELIGIBLE:
-        is_too_small = plan.code in (codes.TOO_FEW_REPLICAS, "quorum") and not plan.remedy
+        is_too_small = plan.code in (codes.TOO_FEW_REPLICAS, codes.TOO_FEW_SELECTED, "quorum") and not plan.remedy
         return _with_reducing_fault(plan, workload, records.attempts) if is_too_small else plan
     # A test pod harms no existing pod, and a caller's block stops only its restarts.
     blocks = {kind: _find_block(records.attempts, workload, kind) for kind in plan.faults if kind != TEST_POD}

@@ -35,7 +35,7 @@ from simian_army.results.base.run_record import (
     held_text,
     read_record,
 )
-from simian_army.results.base.workload_rows import WorkloadRow
+from simian_army.results.base.workload_rows import SEE_ALL, WorkloadRow
 from simian_army.results.explain.caller_notes import caller_notes, stranded_callers, traffic_caveats
 from simian_army.results.explain.cause_advice import END_OUTAGE
 from simian_army.results.explain.denials import NAMED, denials_text, explain_denial, findings_text, gaps_text
@@ -90,7 +90,7 @@ def _analysis_steps(run: RunRecord) -> list[Advice]:
     waiting = [failure for failure in failures_in(outcomes, run.analyses).values() if not failure.is_analysed]
     steps = [Advice(RECORD_CAUSE, failure.analyse_command) for failure in waiting[:NAMED]]
     if len(waiting) > NAMED:
-        steps.append(Advice(f"To see all {len(waiting)} failures", simian("status")))
+        steps.append(Advice(SEE_ALL, simian("status")))
     return steps
 
 
