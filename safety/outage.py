@@ -52,7 +52,8 @@ class OutageGuard(Value):
         for other in (attempt for attempt in scene.recent if _is_unfinished(attempt, scene)):
             shared = guarded.intersection((other.group or other.name, *other.groups))
             if self.are_outages.get(other.kind):
-                shared |= own & _covered_with(scene.journeys, other.group)
+                is_in_doubt = any(reach.gaps for reach in scene.journeys)
+                shared |= own if is_in_doubt else own & _covered_with(scene.journeys, other.group)
             if shared:
                 rule = "the outage of a whole service never overlaps another fault on its journey"
                 yield Refusal(f"{other.kind} on {other.name} is not over, and {rule}", _WAIT, Code.UNSETTLED)
