@@ -36,6 +36,8 @@ def check_witnesses(
     measures = monkey.measures
     if measures.has_probe or not measures.includes_callers or not needs_witness(context.kinds, fault):
         return None
+    if context.kinds.options[fault.kind].needs_journey:  # the `outage` guard requires one, and never allows less
+        return None
     obstacle = context.find_blind_spot(monkey, fault, responding)
     if not obstacle:
         return None

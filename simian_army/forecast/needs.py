@@ -44,7 +44,7 @@ if TYPE_CHECKING:
 MOST_LABELS = 10
 """The most label commands to list. A fault that needs more is better aimed at another target."""
 
-EXCLUSIONS = frozenset({OPT_IN, BlastRadiusGuard.name, "protected", "myself"})
+EXCLUSIONS = frozenset({OPT_IN, BlastRadiusGuard.name, "protected", "myself", "outage"})
 """The guards that rule out a target on purpose, unless they only lack a label."""
 
 

@@ -160,6 +160,12 @@ def test_journeys_must_allow_it(store, settings, reason):
     assert reason in denied_by(store)["outage"]
 
 
+def test_no_label_is_suggested_for_a_required_workload(store):
+    printed = store.run("inject", "service-outage", "store/basket").stdout
+    assert "order requires store/basket" in printed
+    assert "kubectl" not in printed
+
+
 def test_it_is_denied_if_measuring_is_off(store):
     assert "measuring is off" in denied_by(store, is_measured=False)["outage"]
 
