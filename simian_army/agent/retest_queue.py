@@ -32,7 +32,7 @@ from simian_army.engine.decisions.guards import denials
 from simian_army.engine.model import Candidates, Neighbours, denial
 from simian_army.engine.prepare import prepare_fault
 from simian_army.engine.select import pace_of
-from simian_army.forecast.ledger import WHOLE
+from simian_army.forecast.ledger import BEGUN, WHOLE
 from simian_army.forecast.simulation import Simulation
 from simian_army.platforms.kubernetes.kinds import PLATFORM
 from simian_army.results.explain.outcomes import workload_results
@@ -187,6 +187,7 @@ class RetestQueue(Struct):
         now = self.context.clock.now()
         simulation = Simulation.of(self.context, {name: monkey}, now, {name: monkey.find()})
         simulation.retests = self
+        simulation.simulated_ledger.recovery = BEGUN  # so that no retest can come before its earliest time
         checks = 0
         horizon = None
         for at in self.monkeys.upcoming(name, now):

@@ -20,6 +20,7 @@ from simian_army.app.fleet import Fleet, build_fleet
 from simian_army.app.limits import paused_monkeys, read_pauses
 from simian_army.app.platforms import command_builder, describe_unsearched
 from simian_army.app.resilience.weaknesses import find_weaknesses
+from simian_army.app.retests import failure_watcher
 from simian_army.app.schedule_warnings import schedule_fixes
 from simian_army.app.tested_workloads import find_tested
 from simian_army.app.workload_views import read_workload_view
@@ -105,6 +106,8 @@ def why(
     ):
         pauses = read_pauses(fleet.context)
         report = why_report(fleet.engine_context, fleet.monkeys, schedule_fixes(fleet.context), name)
+        awaited_fixes = failure_watcher(fleet).read_queue(context.clock.now()).awaited_fixes
+        report.withdrawn = [each for each in awaited_fixes if each.is_withdrawn]
         weaknesses = find_weaknesses(fleet.engine_context, fleet.platforms)
         found = _resolve(report, name, fleet, weaknesses)
         reported = SelfReports.about(fleet, found)

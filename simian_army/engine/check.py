@@ -14,7 +14,7 @@ from simian_army.core.events.origin import cluster_of, seen_from
 from simian_army.core.fault_options import BLAST_RADIUS, TARGET
 from simian_army.core.model.callers import KnownCallers
 from simian_army.core.model.entities import Decision, Fault, Fix, Floor, Health, Selector, Target
-from simian_army.core.model.owner_retests import RETEST
+from simian_army.core.model.owner_retests import RETEST, AwaitedFix
 from simian_army.core.model.targets import is_harmed
 from simian_army.core.plugins.optional_methods import ReadsForCheck
 from simian_army.core.plugins.protocols import ConfiguredMonkey, Guard, Scene
@@ -67,7 +67,7 @@ def check_fault(
     except PlatformError as error:
         return CheckedFault(fault, [denial("platform", str(error), fix=permission_fix(error, fault))], taken=False)
     decisions = (*check_scene(context, guards_for(context, scene), scene), *check_namespace(monkey, scene))
-    decisions += _check_awaited_fixes(monkey, scene)
+    decisions += check_awaited_fixes(monkey.awaited_fixes, scene)
     if monkey.announced:
         decisions = (*decisions, *ask_guards([monkey.announced], scene))
     if denials(decisions):
@@ -124,14 +124,14 @@ def allows_fault(context: CheckContext, monkey: ConfiguredMonkey, fault: Fault, 
     return not denials(ask_guards(guards, scene))
 
 
-def _check_awaited_fixes(monkey: ConfiguredMonkey, scene: Scene) -> tuple[Decision, ...]:
+def check_awaited_fixes(awaited_fixes: Sequence[AwaitedFix], scene: Scene) -> tuple[Decision, ...]:
     """Deny a fault that could repeat a failure whose fix is not running."""
     fault = scene.fault
-    if not monkey.awaited_fixes or fault.is_test:
+    if not awaited_fixes or fault.is_test:
         return ()
     harmed = {target.group or str(target) for target in (fault.target, *filter(is_harmed, scene.blast_radius or ()))}
     reached = harmed | {caller.group for caller in scene.callers.members}
-    for awaited in monkey.awaited_fixes:
+    for awaited in awaited_fixes:
         is_repeat = awaited.fault == fault.kind and not harmed.isdisjoint(awaited.dependencies)
         if not (is_repeat or awaited.workload in reached):
             continue

@@ -53,11 +53,13 @@ class SimulatedLedger(Struct):
     from the real ledger. Any of these faults that are still active are assumed to end at their deadline, or within a
     minute if they have no duration (a pod deletion, for example). A resilience test is assumed to take as long as the
     workload's earlier tests. ``tested`` has the time at which each target's latest test ended during the simulation.
+    ``recovery`` is how long a group takes to recover from a simulated fault.
     """
 
     real: Ledger
     now: datetime
     since: datetime
+    recovery: timedelta = WHOLE
     tested: dict[str, datetime] = field(default_factory=dict)
     _durations: dict[str, timedelta] = field(default_factory=dict)
     _past: list[Attempt] = field(default_factory=list)
@@ -142,9 +144,9 @@ class SimulatedLedger(Struct):
         at = run.at + BEGUN  # a fault starts a moment after its run
         target = fault.target
         duration = self._durations.get(target.id, expected) if fault.is_test else fault.hold
-        ends = at + (duration or WHOLE)  # WHOLE is the assumed recovery time
+        ends = at + (duration or self.recovery)
         attempt = attempt_of(run, fault, at)
-        judged = ends + WHOLE if fault.hold else ends  # without a hold, `ends` already includes the recovery
+        judged = ends + self.recovery if fault.hold else ends  # without a hold, `ends` already includes the recovery
         self._open.append(SimulatedFault(attempt, ends, judged, hides))
 
     def include(self, fault: SimulatedFault) -> None:

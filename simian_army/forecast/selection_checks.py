@@ -17,6 +17,7 @@ from simian_army.core.model.targets import selection_group_of
 from simian_army.core.plugins.protocols import ConfiguredMonkey, Guard, Scene
 from simian_army.core.util.grouping import group_by
 from simian_army.core.util.values import Value, replace
+from simian_army.engine.check import RETEST_WAIT
 from simian_army.engine.model import DRY_RUN
 from simian_army.engine.select import pace_of
 from simian_army.scheduler.pacing import GUARD, Pacing
@@ -87,6 +88,20 @@ class EmptyModeCheck(Value):
             return _empty_mode(self.eligible)
         reason = f"the monkey's `mode` setting selects 0 of {self.eligible} eligible targets"
         return Decision(self.name, allowed=True, reason=f"{reason}; you can still run the monkey with --target")
+
+
+class WithdrawnRequestCheck(Value):
+    """Apply a ``denial`` to the scheduled runs, because a request for a retest was removed. A manual run is allowed."""
+
+    name: ClassVar[str] = RETEST_WAIT
+    now: datetime
+    denial: Decision
+
+    def __call__(self, scene: Scene) -> Decision:
+        """Deny the fault if its run is later than ``now``."""
+        if scene.now > self.now:
+            return self.denial
+        return Decision(self.name, allowed=True, reason="only scheduled runs wait for the request for a retest")
 
 
 class DryRunCheck(Value):

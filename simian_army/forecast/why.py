@@ -15,11 +15,12 @@ from typing import NamedTuple
 from simian_army.core.events.origin import cluster_of, seen_from
 from simian_army.core.model.callers import with_callers
 from simian_army.core.model.entities import Decision, Fault, Finding, Selector, Target
+from simian_army.core.model.owner_retests import AwaitedFix
 from simian_army.core.model.targets import NamedScope, find_by_name, group_label, is_called, is_whole_group, resolve
 from simian_army.core.plugins.protocols import ConfiguredMonkey, Guard, Platform, Scene
 from simian_army.core.util.errors import PlatformError, Refused, UsageError
 from simian_army.core.util.values import Value, replace
-from simian_army.engine.check import check_scene, guards_for, history_start, scene_of
+from simian_army.engine.check import check_awaited_fixes, check_scene, guards_for, history_start, scene_of
 from simian_army.engine.confinement import likely_namespace
 from simian_army.engine.conformity.findings import KUBERNETES
 from simian_army.engine.conformity.history import add_history
@@ -35,7 +36,7 @@ from simian_army.engine.select import new_run
 from simian_army.engine.witnesses import check_witnesses
 from simian_army.extensions.restarts.plan import plan_restarts
 from simian_army.forecast.ledger import WHOLE, SimulatedFault, SimulatedLedger
-from simian_army.forecast.selection_checks import DryRunCheck, mode_checks, pace_checks
+from simian_army.forecast.selection_checks import DryRunCheck, WithdrawnRequestCheck, mode_checks, pace_checks
 from simian_army.forecast.simulation import FireList, HeldTargetGuard, Simulation
 from simian_army.scheduler.monkeys import Monkeys
 
@@ -142,12 +143,14 @@ class WhyReport:
 
     ``found`` contains each monkey's targets. ``all_targets`` also includes the targets that no monkey selects.
     If a ``namespace`` is given, the monkeys' searches have begun there, and others are read only if a check needs them.
+    ``withdrawn`` has the failures whose requests for retests were removed, which scheduled runs do not repeat.
     """
 
     context: EngineContext
     monkeys: Mapping[str, ConfiguredMonkey]
     ahead: UpcomingFires | None = None
     namespace: str = ""
+    withdrawn: Sequence[AwaitedFix] = ()
     found: Mapping[str, Sequence[Target]] = field(init=False)
     all_targets: Sequence[Target] = field(init=False)
     _everywhere: dict[str, Sequence[Target]] = field(default_factory=dict, init=False)
@@ -315,6 +318,7 @@ class WhyReport:
                 HeldTargetGuard(simulated_ledger),
                 *pace_checks(monkey, run, context.pacing, members),
                 *self._mode_checks(monkey, target, scene.now),
+                *(WithdrawnRequestCheck(scene.now, each) for each in check_awaited_fixes(self.withdrawn, scene)),
             ]
         )
 

@@ -254,6 +254,15 @@ def test_blackout_does_not_hide_the_denial_that_lasts(shop: Shop) -> None:
         assert leader.status().guard == "opt-in"
 
 
+def test_earliest_time_assumes_quick_verdicts(shop: Shop) -> None:
+    configure(shop, schedule="{every: 1m}")
+    with leading(shop) as leader:
+        request(leader, "web")
+        request(leader, "api")
+        statuses = read_retest_statuses(leader.app)
+        assert statuses[API].earliest == statuses[WEB].earliest
+
+
 def test_rare_schedule_still_gives_a_time(shop: Shop) -> None:
     month = (shop.clock.now().month + 5) % 12 + 1
     configure(shop, schedule=f"{{cron: '0 10 1 {month} *'}}")
@@ -289,7 +298,9 @@ def test_workload_is_spared_while_its_unused_request_is_gone(shop: Shop) -> None
         request(leader)
         leader.annotate(None)
         assert leader.status().stage is RetestStage.WITHDRAWN
-        assert "spare the workload" in " ".join(simian(shop, "why", "shop/web").stdout.split())
+        why = " ".join(simian(shop, "why", "shop/web").stdout.split())
+        assert "spare the workload" in why
+        assert "next run: allowed" not in why
         run = leader.start_next()
         assert "retest-wait" in denying_guards(leader, run)
         assert leader.finish_series() == []
