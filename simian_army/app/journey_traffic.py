@@ -126,8 +126,8 @@ def _find_new_objection(fleet: Fleet, reach: JourneyReach) -> Reason:
 
 def _limits(fleet: Fleet, workload: Target) -> OwnerLimits:
     """Return the owner's tolerance. An annotated timeout is meant for one request, and steps have their own."""
-    annotations = (workload.facts.get(key) or {} for key in (ANNOTATIONS, TEMPLATE_ANNOTATIONS))
-    limits = read_owner_limits(*annotations, maximum=fleet.context.loaded.settings.safety.max_tolerance)
+    own, of_pods = (workload.facts.get(key) or {} for key in (ANNOTATIONS, TEMPLATE_ANNOTATIONS))
+    limits = read_owner_limits(own, of_pods, fleet.context.loaded.settings.safety.max_tolerance)
     return replace(limits, timeout=None)
 
 

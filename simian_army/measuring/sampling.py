@@ -195,6 +195,8 @@ class SteadyStateRecord(Struct):
         if outage and not self._has_allowance():
             return Reason(Code.STEADY_STATE_BROKEN, ALREADY_FAILING.format(outage))
         why = stream.last_failure or f"{source.template.probe}: requests are being rate-limited"
+        if source.journey:
+            return Reason(Code.JOURNEY_FAILING, f"the baseline failed ({why})")
         return Reason(Code.BASELINE_FAILED, f"the baseline failed ({why}); {BASELINE_HINT}")
 
     def _add_path(self, target: Target, source: RequestSource) -> None:

@@ -12,6 +12,7 @@ from simian_army.actions.check.counters import check_sources
 from simian_army.app.fleet import Fleet
 from simian_army.app.real_work import Counters, KnownSeries
 from simian_army.core.model.entities import ASKED, NOTE, Evidence, Fault, Json, Selector
+from simian_army.core.model.journeys import JourneyReach
 from simian_army.core.model.measure_options import MeasureOptions
 from simian_army.core.model.reasons import Code, Reason
 from simian_army.core.plugins.discovery import runs_tests
@@ -96,11 +97,13 @@ def check_measurements(fleet: Fleet, cluster: Kubernetes, *, lists_all: bool) ->
         except SimianError as error:
             yield Evidence(holds=False, detail=f"counters: cannot query Prometheus: {error}")
 
+    reaches = fleet.engine_context.find_journeys()
     measurements = list[WorkloadMeasurement]()
     for workload in workloads:
         own = [each for each in services[workload.namespace] if at(each, "metadata.name") in workload.services]
         measurement = WorkloadMeasurement(short_names(workload.name))
         _add_test_requests(measurement, cluster, workload.manifest, own, options[workload.name])
+        _add_journeys(measurement, reaches, workload.name)
         if workload.services:
             _add_real_requests(measurement, fleet, series.get(workload.name))
         _add_progress(measurement, fleet, workload, series.get(workload.name))
@@ -178,6 +181,14 @@ def _add_test_requests(
         measurement.methods["test requests"] = ", and ".join(targets)
     else:
         measurement.gaps.append(f"test requests need an annotation such as {REQUEST}=/products")
+
+
+def _add_journeys(measurement: WorkloadMeasurement, reaches: Sequence[JourneyReach], workload: str) -> None:
+    covering = [reach for reach in reaches if reach.url and workload in reach.covered]
+    if known := [reach.journey.name for reach in covering if workload in reach.named]:
+        measurement.methods["visits"] = f"of the journey {join_first(known, NAMED)}"
+    elif covering:
+        measurement.gaps.insert(0, "a journey covers it, but counts only if it lists it, or a fault there disturbs it")
 
 
 def _add_real_requests(measurement: WorkloadMeasurement, fleet: Fleet, series: KnownSeries | None) -> None:

@@ -77,6 +77,7 @@ class Code(StrEnum):
     NOT_HTTP = "not-http"  # a workload speaks another protocol, so only its callers can get test requests
     NO_PODS = "no-pods"
     ROUTE_FAILING = "route-failing"  # an indirect caller's route had an outage before the fault
+    JOURNEY_FAILING = "journey-failing"  # no visit of the baseline succeeded, although the server reported no outage
     CALLER_NOT_OPTED_IN = "caller-not-opted-in"
     CALLER_DISTURBED = "caller-disturbed"  # written only by earlier releases, for a shared failure
 

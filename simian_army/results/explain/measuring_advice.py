@@ -32,6 +32,9 @@ _BY_OBSTACLE = {
     Code.CALLER_NOT_OPTED_IN: Advice("To measure a caller, give it the same opt-in label as the target"),
     Code.NO_ROUTE: Advice("To measure requests, annotate an opted-in caller with `simian-army/request=/PATH`"),
     Code.ROUTE_FAILING: Advice("To measure requests, fix the route that was already failing, and run the fault again"),
+    Code.JOURNEY_FAILING: Advice(
+        "To measure visits, correct the journey, and try it with `simian check --journey NAME`"
+    ),
     Code.INVALID_PATH: Advice("To measure requests, correct the path in the annotation"),
 }
 

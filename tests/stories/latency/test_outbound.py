@@ -6,6 +6,7 @@ from types import SimpleNamespace
 import pytest
 
 from simian_army.agent.retest import plan_retest
+from simian_army.app import journey_traffic
 from simian_army.core.events.event import Phase
 from simian_army.core.events.payloads.results import OutcomeData
 from simian_army.core.evidence.causes import CauseCode
@@ -114,6 +115,16 @@ def run(shop, pods, *, during=WORKS, after=WORKS, hour=0):
 def test_working_routes_pass(shop, pods):
     assert run(shop, pods).label == "passed"
     assert [port for _, port in pods.addresses] == [8080, 8080], "two pods get requests, and the Service none"
+
+
+def test_a_journey_may_fail_while_a_pod_is_cut_off(shop, pods, monkeypatch):
+    monkeypatch.setattr(journey_traffic, "VISIT_RATE", 40)
+    monkeypatch.setattr(journey_traffic, "visit_once", lambda *_: pods.cut_off)
+    journey = "{workload: shop/api, steps: [{request: GET /, within: 1m}, {request: GET /, within: 1m}]}"
+    shop.config.write_text(f"{shop.config.read_text()}journeys: {{work: {journey}}}\n")
+    verdict = run(shop, pods, during=FAILS)
+    assert verdict.label == "passed (lost requests)"
+    assert "visits of the journey work failed" in verdict.explanation.users
 
 
 def test_no_dropped_packet_is_inconclusive(shop, kubelet, pods, monkeypatch):
