@@ -324,7 +324,8 @@ class RunningSteps(Struct):
         requests = [*self.day_requests(), *(totals for run in runs for totals in run.requests)]
         caveats = traffic_caveats(fault for run in runs for fault in run.injected)
         evidence = [each for run in runs for each in run.evidence]
-        measured = describe_users(requests, (), (), evidence)
+        journeys = [probe for fault in evidence for probe in fault.probes if probe.visits]
+        measured = describe_users(requests, journeys, (), evidence)
         return " ".join((with_unsent_requests(measured, runs), *map(sentence, caveats)))
 
     def begin_steady_state(self, number: int) -> Ending | None:

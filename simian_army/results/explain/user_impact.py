@@ -5,6 +5,7 @@ from __future__ import annotations
 from collections.abc import Collection, Iterable, Iterator, Sequence
 
 from simian_army.core.evidence.fault_evidence import FaultEvidence, ProbeEvidence, VisitEvidence
+from simian_army.core.util.grouping import group_by
 from simian_army.core.util.text import counted
 from simian_army.results.base.phrases import duration_text, name_list, short_names
 from simian_army.results.base.sent_requests import RequestTotals
@@ -113,8 +114,9 @@ def _describe_tests(
 ) -> list[str]:
     """Return how many test requests failed and for how long, and the worst slowdown."""
     ongoing = {probe.name for probe in probes if probe.is_still_failing and probe.state == "broken"}
-    journeys = {probe.name: probe.visits for probe in probes if probe.visits}
-    sentences = [_describe_visits(each, journeys[each.probe], probes) for each in totals if each.probe in journeys]
+    journeys = {probe.name: probe.visits for probe in distinct_probes(probes) if probe.visits}
+    by_probe = group_by(totals, lambda each: each.probe)  # a game day has totals for each step
+    sentences = [_describe_visits(by_probe[name], journeys[name], probes) for name in journeys if name in by_probe]
     totals = [each for each in totals if each.probe not in journeys]
     for unit in ("requests", "connections"):
         sent = [each for each in totals if each.unit == unit and each.sent and not each.tolerated]
@@ -132,11 +134,11 @@ def _describe_tests(
     return [*sentences, *_describe_slowdown(probes)]
 
 
-def _describe_visits(totals: RequestTotals, visits: VisitEvidence, probes: Sequence[ProbeEvidence]) -> str:
-    subject = f"{counted(totals.sent, 'visit')} of the journey {visits.journey}"
-    if not totals.failed:
-        return f"None of {subject} failed."
-    return f"{totals.failed:,} of {subject} failed{_describe_period([totals], probes)}: {visits.failed_step}."
+def _describe_visits(totals: Sequence[RequestTotals], visits: VisitEvidence, probes: Sequence[ProbeEvidence]) -> str:
+    subject = f"{counted(sum(each.sent for each in totals), 'visit')} of the journey {visits.journey}"
+    if failed := sum(each.failed for each in totals):
+        return f"{failed:,} of {subject} failed{_describe_period(totals, probes)}: {visits.failed_step}."
+    return f"None of {subject} failed."
 
 
 def _describe_failures(

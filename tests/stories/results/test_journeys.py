@@ -228,7 +228,9 @@ def test_reports_show_the_table_that_coverage_prints(store):
     (store.shop.folder / "day.yaml").write_text(
         "name: Day\nsteps: [{name: Evict, fault: pod-evict, target: store/email}]"
     )
-    assert store.run("gameday", "day.yaml", "--report", "day.md").returncode == DONE
+    done = store.run("gameday", "day.yaml", "--report", "day.md")
+    assert done.returncode == DONE
+    assert "requests to store/frontend" not in " ".join(done.stdout.split())
     headline = "order needs 1 of 3 services (1 declared); 2 are not tested"
 
     printed = store.run("coverage", "--journey", "order").stdout.splitlines()
