@@ -219,7 +219,7 @@ class StepSection(Section):
 
 
 class JourneySection(Section):
-    """What a user does. Every fault that affects a workload on its way is judged by it."""
+    """The requests of a user. Every fault that affects a workload on its way is judged by it."""
 
     workload: str = Field(default="", description="Workload where the journey starts, such as `shop/frontend`.")
     url: Url | None = Field(default=None, description="Scheme, host and port. Defaults to the workload's Service.")

@@ -8,7 +8,7 @@ TITLE = "Journeys today"
 
 
 def headline(table: JourneyTable) -> str:
-    """Return the answer, such as ``order needs 2 of 4 services (1 declared); 1 is not tested``."""
+    """Return the summary, such as ``order needs 2 of 4 services (1 declared); 1 is not tested``."""
     services = table.services
     if not table.rows:
         return f"it is unknown which services {table.journey} needs"

@@ -6,7 +6,7 @@ from simian_army.terminal import output
 
 
 def print_journey_table(table: JourneyTable) -> None:
-    """Print the answer, a row for each workload, and why the table may be incomplete."""
+    """Print the summary, a row for each workload, and why the table may be incomplete."""
     output.say(text.headline(table), "bold")
     if table.rows:
         output.table(text.heads(table), text.rows(table))

@@ -28,7 +28,7 @@ POD_LOSS_FAULTS = frozenset({"pod-evict", "pod-delete", "instance-terminate", "t
 
 
 class JourneyCell(Value):
-    """What one fault did to a journey.
+    """The effect of one fault on a journey.
 
     - ``state``: it ``lost`` visits if some failed without an outage, or within a tolerance.
     - ``delay_ms``: the fault's delay. ``added_ms``: by how much the median visit was ``slower``.
@@ -58,7 +58,7 @@ class JourneyRow(Value):
 
     @property
     def is_needed(self) -> bool | None:
-        """Whether the journey needs this workload; None if that is neither declared nor known."""
+        """True if the journey needs this workload; None if that is neither declared nor known."""
         if self.is_start or self.is_required:
             return True
         return {"fails": True, "works": False}.get(self.outage.state) if self.outage else None
