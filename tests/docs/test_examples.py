@@ -49,7 +49,7 @@ def examples() -> Iterator[Any]:
 def test_an_example_loads(tmp_path: Path, monkeypatch: pytest.MonkeyPatch, example: str) -> None:
     for name in ("SIMIAN_DB_PASSWORD", "SLACK_URL", "SHOP_SLACK_URL", "HOOK_TOKEN"):
         monkeypatch.setenv(name, "json://127.0.0.1")
-    for name in ("SERVE_TOKEN", "TICKETS_TOKEN", "WEB_SECRET", "SIMIAN_KEY"):
+    for name in ("SERVE_TOKEN", "TICKETS_TOKEN", "WEB_SECRET", "SIMIAN_KEY", "TEST_CARD"):
         monkeypatch.setenv(name, "0123456789abcdef")
     for name in ("simian.key", "simian.token", "db-password"):
         (tmp_path / name).write_text("0123456789abcdef0123456789abcdef")
