@@ -86,7 +86,8 @@ def count_requests(  # noqa: PLR0913 - the limits have defaults
     scrapes = Scrapes.of(samples, interval, math.inf if subject.counted_by == "server" else fault.start)
     baseline = Baseline.before(scrapes, fault.start, other_faults) or Baseline.assumed(scrapes)
     counters = _Counters(scrapes, baseline, other_faults)
-    deadline = fault.end + max(limits.recovery_limit, subject.tolerance or 0.0)
+    # A hung request is counted at its timeout, so an outage that ends in time can still show errors after the limit.
+    deadline = fault.end + max(limits.recovery_limit, subject.tolerance or 0.0) + limits.proxy_timeout
     end = fault.end
     for end in counters.step_until_healthy(fault, deadline, limits.proxy_timeout):
         if pending := _await_scrapes(scrapes, fault, end, now, limits):

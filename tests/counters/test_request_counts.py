@@ -165,7 +165,7 @@ def test_endless_outage_fails_at_the_limit_whatever_the_tolerance() -> None:
     successes = counter(lambda time: steady(time) - failing(time, 1220) // 4, OFTEN)
     counted, finished = follow([successes], [quarter], replace(API, tolerance=120, keeps_allowance=False))
     assert (counted.outage, judge_requests(counted)) == ("outlasted limit", "failed")
-    assert FAULT.end + 300 < finished <= FAULT.end + 330
+    assert FAULT.end + 360 < finished <= FAULT.end + 390  # the limit, and the proxy's timeout
 
 
 def test_outage_that_was_not_seen_to_end_cannot_pass() -> None:
