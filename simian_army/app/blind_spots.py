@@ -58,9 +58,9 @@ def find_blind_spot(fleet: Fleet, monkey: ConfiguredMonkey, fault: Fault, respon
 
 
 def _has_counted_client(fleet: Fleet, cluster: Kubernetes, run: Run, fault: Fault) -> bool:
-    from simian_army.app.real_work import Counters, ReadingPlanner  # only counters need this
+    from simian_army.app.real_work import ReadingPlanner  # only counters need this
 
-    planner = ReadingPlanner(fleet, cluster, partial(pod_source, fleet, cluster), Counters.of(fleet))
+    planner = ReadingPlanner(fleet, cluster, partial(pod_source, fleet, cluster), fleet.counters())
     plan = planner.plan(run, fault, (), None, run.at.timestamp())
     is_external = fleet.kinds.criteria(fault).is_external  # then the affected workloads are the callers
     clients = {reading.subject.workload for reading in plan.readings} if is_external else plan.callers

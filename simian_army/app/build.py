@@ -148,6 +148,7 @@ def add_engine(fleet: Fleet, start_watchdog: Callable[[], None] | None = None) -
             monkeys,
             engine_context,
             fleet.caller_search,
+            fleet.counters,
             engine,
             recovery,
             force_close,
@@ -217,9 +218,9 @@ def _real_work(fleet: Fleet, sources: Mapping[str, Callable[[], PodSource]]) -> 
 
     planners: dict[str, FindReadings] = {}
     if (kubernetes := kubernetes_of(fleet.platforms)) and settings.counters:
-        from simian_army.app.real_work import Counters, ReadingPlanner
+        from simian_army.app.real_work import ReadingPlanner
 
-        planners[KUBERNETES] = ReadingPlanner(fleet, kubernetes, sources[KUBERNETES], Counters.of(fleet)).plan
+        planners[KUBERNETES] = ReadingPlanner(fleet, kubernetes, sources[KUBERNETES], fleet.counters()).plan
     if "aws" in fleet.platforms:
         from simian_army.app.balancer_requests import BalancerPlanner
 

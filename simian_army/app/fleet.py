@@ -39,6 +39,7 @@ from simian_army.scheduler.monkeys import Monkeys
 if TYPE_CHECKING:
     from collections.abc import Collection
 
+    from simian_army.app.real_work import Counters
     from simian_army.config.schema import Settings
     from simian_army.core.evidence.service_outages import EmptyService
     from simian_army.core.model.entities import Fault, Target
@@ -63,6 +64,7 @@ class Fleet(Value):
     - ``monkeys``: the configured monkeys, and when they run.
     - ``engine_context``: the dependencies of the engine's steps, such as the guards.
     - ``caller_search``: returns the guards' search for callers on Kubernetes. Its copies share its results.
+    - ``counters``: returns the server in the ``counters`` section, so that all its users share one discovery.
     """
 
     context: Context
@@ -70,6 +72,7 @@ class Fleet(Value):
     monkeys: Monkeys
     engine_context: EngineContext
     caller_search: Callable[[], CallerSearch]
+    counters: Callable[[], Counters]
 
     @property
     def stopping(self) -> threading.Event:
@@ -164,7 +167,7 @@ def build_fleet(
             cluster_uid=settings.platforms.cluster_uid,
             stopping=stopping,
         )
-        fleet = Fleet(context, connected, monkeys, engine_context, caller_search)
+        fleet = Fleet(context, connected, monkeys, engine_context, caller_search, cache(lambda: _counters(fleet)))
         yield fleet
 
 
@@ -182,6 +185,12 @@ def _measuring(
     from simian_army.app.judges import probes_and_judges
 
     return probes_and_judges(context, connected, kinds, closing)
+
+
+def _counters(fleet: Fleet) -> Counters:
+    from simian_army.app.real_work import Counters  # only counters need this
+
+    return Counters.of(fleet)
 
 
 def _reads_counters(settings: Settings, fault: Fault) -> bool:

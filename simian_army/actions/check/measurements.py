@@ -10,7 +10,7 @@ from msgspec import Struct, field
 
 from simian_army.actions.check.counters import check_sources
 from simian_army.app.fleet import Fleet
-from simian_army.app.real_work import Counters, KnownSeries
+from simian_army.app.real_work import KnownSeries
 from simian_army.core.model.entities import ASKED, NOTE, Evidence, Fault, Json, Selector
 from simian_army.core.model.journeys import JourneyReach
 from simian_army.core.model.measure_options import MeasureOptions
@@ -89,7 +89,7 @@ def check_measurements(fleet: Fleet, cluster: Kubernetes, *, lists_all: bool) ->
     series: Mapping[str, KnownSeries] = {}
     if section := fleet.context.loaded.settings.counters:
         try:
-            counters = Counters.of(fleet)
+            counters = fleet.counters()
             counters.check_server()
             series = counters.find_series(workloads)
             yield Evidence(holds=True, detail=f"counters: Prometheus at {counters.server.host} responds")

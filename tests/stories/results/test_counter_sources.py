@@ -8,7 +8,6 @@ from urllib.parse import parse_qs
 
 import pytest
 
-from simian_army.app.real_work import Counters
 from simian_army.cli.check import check
 from simian_army.core.events.event import Phase
 from simian_army.core.events.payloads.results import OutcomeData
@@ -149,12 +148,11 @@ def test_named_preset_is_read_even_if_discovery_fails(shop, prometheus):
 
 def test_discovery_is_refreshed_and_outlives_a_failure(shop, prometheus):
     with shop.app() as app:
-        counters = Counters.of(app)
-        workloads = list(read_counted_workloads(counters.cluster, [API]).values())
+        workloads = list(read_counted_workloads(app.counters().cluster, [API]).values())
 
         def sources_an_hour_later():
             shop.clock.passed += 3600
-            return [source.name for source in counters.find_series(workloads)[API].services["api"]]
+            return [source.name for source in app.counters().find_series(workloads)[API].services["api"]]
 
         assert len(sources_an_hour_later()) == 3
         prometheus.sources = ("haproxy",)
