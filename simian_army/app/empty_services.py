@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+from collections.abc import Sequence
 from datetime import timedelta
 
 from simian_army.core.evidence.service_outages import EmptyService
@@ -32,7 +33,7 @@ def find_empty_service(cluster: Kubernetes, max_tolerance: timedelta | None, gro
         return None
 
     manifest = read_manifest(cluster, own[0])
-    services = cluster.list_namespace("service", namespace)
+    services: Sequence[Json] = cluster.list_namespace("service", namespace)
     template_labels = at(manifest, "spec.template.metadata.labels")
     for labels in filter(None, (template_labels, *(pod.labels for pod in own))):
         services = selecting_services(services, labels)

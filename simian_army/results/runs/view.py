@@ -236,7 +236,7 @@ class RunView(Value, dict=True):
         judged = (workload for fault in self.record.injected for workload in fault.judgement.results)
         if found.kind == "failed" and (fixed := [workload for workload in judged if self._closing_runs.get(workload)]):
             retests = join_first(self._retests_of(fixed), NAMED)
-            return found.with_later(f"The failure of {name_list(fixed)} is closed: the retest in run {retests} passed.")
+            return found.with_later(f"The failure of {name_list(fixed)} is closed, by the retest in run {retests}.")
         if not self.is_abandoned or found.kind in ("failed", "inconclusive"):
             return found
         cause = "the process that ran it stopped before it had recorded a result"
@@ -279,7 +279,7 @@ def _as_fixed(row: WorkloadRow, runs: Sequence[str]) -> WorkloadRow:
 
 
 def _closed_note(runs: Sequence[str]) -> str:
-    return f"This failure is closed: the retest in run {join_first(runs, NAMED)} passed."
+    return f"This failure is closed, by the retest in run {join_first(runs, NAMED)}."
 
 
 def _view(

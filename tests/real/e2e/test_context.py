@@ -36,7 +36,7 @@ BY_HAND = {"on": "kubernetes", "schedule": {"manual": True}}
 MONKEYS = [
     {"name": "rules", "use": "conformity", **BY_HAND},
     {"name": "pods", "use": "chaos", "with": {"fault": "pod-evict"}, **BY_HAND},
-    {"name": "slow", "use": "latency", "with": {"latency": f"{DELAY}s"}, "hold": "10m", **BY_HAND},
+    {"name": "slow", "use": "latency", "with": {"latency": f"{DELAY}s"}, "hold": "10m", "callers": False, **BY_HAND},
 ]
 TIME_A_REQUEST = """import sys, time, urllib.request
 start = time.monotonic()

@@ -203,6 +203,7 @@ monkeys:
     select: {{namespaces: [{SPACE}], labels: "app=search"}}
     schedule: {{every: 1d}}
     hold: {hold}
+    callers: false  # these tests have their own clients
     with: {json.dumps(params)}
 """
 

@@ -555,4 +555,4 @@ def test_waived_hours_neither_deny_nor_end_the_fault(shop, kubelet, name):
         skip_time(shop, app, 20)
         app.fault_holder.tick()
         skip_time(shop, app, 25)
-        assert verdict_of(app, fired.run.id).kind == ("not tested" if name == "latency" else "passed")
+        assert verdict_of(app, fired.run.id).kind == "not tested"
