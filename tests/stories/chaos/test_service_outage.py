@@ -20,7 +20,6 @@ from tests.stories.pooled_caller import record_of, wait_for
 from tests.stories.shop import (
     DONE,
     FAILED,
-    OPT_IN,
     OPT_OUT,
     REFUSED,
     denials,
@@ -55,9 +54,9 @@ def denied_by(store, name="store/payment", **settings):
     return {decision.guard: decision.reason for decision in checked.decisions if not decision.allowed}
 
 
-def unclaimed_statefulset(labels=None):
+def unclaimed_statefulset(labels):
     statefulset = workload("StatefulSet", "db", {}, replicas=3)
-    statefulset["metadata"]["labels"] = labels or {OPT_IN: "enabled"}
+    statefulset["metadata"]["labels"] = labels
     statefulset["spec"]["template"]["spec"]["volumes"] = [{"name": "data", "emptyDir": {}}]
     return statefulset
 
@@ -121,12 +120,11 @@ def test_label_and_journey_lift_the_workloads_minimums(store):
 
 
 def test_another_faults_advice_never_adds_its_label(store):
-    store.shop.create(unclaimed_statefulset())
+    store.configure(monkey("down", "service-outage"), EVICT_PAYMENT)
     with open_context(read_config(store.shop.config)) as context:
-        checked = preview_fault(context, FaultRequest("pod-evict", "shop/db")).checked
-    (fix,) = (decision.fix.value for decision in checked.decisions if decision.guard == "data-loss")
-    assert "chaos.secret-fault" in fix
-    assert OUTAGE_LABEL not in fix
+        checked = preview_fault(context, FaultRequest("pod-blackhole", "store/basket")).checked
+    (fix,) = (decision.fix for decision in checked.decisions if decision.guard == "opt-in")
+    assert fix.kept == ("simian-army/chaos.pod-evict",)
 
 
 def test_statefulset_without_a_claim_is_denied_whatever_its_labels(store):
