@@ -7,7 +7,7 @@ from functools import partial
 
 from simian_army.app.callers import caller_traffic, pod_source
 from simian_army.app.cluster import kubernetes_of
-from simian_army.app.fleet import Fleet
+from simian_army.app.components import Fleet
 from simian_army.app.journey_traffic import journey_traffic
 from simian_army.core.events.event import Run
 from simian_army.core.model.entities import Fault
@@ -58,7 +58,7 @@ def find_blind_spot(fleet: Fleet, monkey: ConfiguredMonkey, fault: Fault, respon
 
 
 def _has_counted_client(fleet: Fleet, cluster: Kubernetes, run: Run, fault: Fault) -> bool:
-    from simian_army.app.real_work import ReadingPlanner  # only counters need this
+    from simian_army.app.reading_planner import ReadingPlanner  # only counters need this
 
     planner = ReadingPlanner(fleet, cluster, partial(pod_source, fleet, cluster), fleet.counters())
     plan = planner.plan(run, fault, (), None, run.at.timestamp())

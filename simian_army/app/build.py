@@ -218,7 +218,7 @@ def _real_work(fleet: Fleet, sources: Mapping[str, Callable[[], PodSource]]) -> 
 
     planners: dict[str, FindReadings] = {}
     if (kubernetes := kubernetes_of(fleet.platforms)) and settings.counters:
-        from simian_army.app.real_work import ReadingPlanner
+        from simian_army.app.reading_planner import ReadingPlanner
 
         planners[KUBERNETES] = ReadingPlanner(fleet, kubernetes, sources[KUBERNETES], fleet.counters()).plan
     if "aws" in fleet.platforms:

@@ -6,7 +6,7 @@ from collections.abc import Iterator
 from typing import TYPE_CHECKING
 
 from simian_army.agent.temporary_monkeys import monkey_of_held_fault
-from simian_army.app.fleet import Fleet
+from simian_army.app.components import Fleet
 from simian_army.core.events.event import Run
 from simian_army.core.model.entities import Fault, Target
 from simian_army.core.model.journeys import visited_callers

@@ -18,6 +18,7 @@ from typing import TYPE_CHECKING, cast
 from simian_army.agent.findings import FindingsPublisher
 from simian_army.app.blackouts import blackout_guard, is_blackout
 from simian_army.app.cluster import KUBERNETES, kubernetes_of
+from simian_army.app.components import Fleet as Fleet  # noqa: PLC0414 - exported with build_fleet
 from simian_army.app.context import Context, fleet_seed
 from simian_army.app.guards import GuardInputs, all_guards
 from simian_army.app.halt_sources import halt_reader
@@ -30,11 +31,10 @@ from simian_army.core.model.call_paths import CallPaths
 from simian_army.core.model.kubernetes.pods import Callers
 from simian_army.core.model.spared_days import stop_command
 from simian_army.core.plugins.protocols import ConfiguredMonkey, Platform
-from simian_army.core.util.values import Value, replace
+from simian_army.core.util.values import replace
 from simian_army.engine.context import EngineContext
 from simian_army.engine.decisions.guards import Guards
 from simian_army.safety.halts.reader import Interruption
-from simian_army.scheduler.monkeys import Monkeys
 
 if TYPE_CHECKING:
     from collections.abc import Collection
@@ -54,45 +54,6 @@ if TYPE_CHECKING:
 
 CALLERS_MAX_AGE = 5.0
 """Seconds for which safety checks share one search for callers. An opt-out may take this long to apply anyway."""
-
-
-class Fleet(Value):
-    """The components of one Simian Army installation (a fleet), built from its configuration.
-
-    - ``context``: configuration, ledger, lease and clock.
-    - ``connected``: the platforms.
-    - ``monkeys``: the configured monkeys, and when they run.
-    - ``engine_context``: the dependencies of the engine's steps, such as the guards.
-    - ``caller_search``: returns the guards' search for callers on Kubernetes. Its copies share its results.
-    - ``counters``: returns the server in the ``counters`` section, so that all its users share one discovery.
-    """
-
-    context: Context
-    connected: ConnectedPlatforms
-    monkeys: Monkeys
-    engine_context: EngineContext
-    caller_search: Callable[[], CallerSearch]
-    counters: Callable[[], Counters]
-
-    @property
-    def stopping(self) -> threading.Event:
-        """An event that is set when the process is shutting down. No new work starts after that."""
-        return self.engine_context.stopping
-
-    @property
-    def platforms(self) -> Mapping[str, Platform]:
-        """The connected platforms by name."""
-        return self.connected.platforms
-
-    @property
-    def kinds(self) -> FaultKinds:
-        """The loaded fault kinds, keyed by name."""
-        return self.engine_context.kinds
-
-    @property
-    def monkeys_by_name(self) -> Mapping[str, ConfiguredMonkey]:
-        """The monkeys that were loaded successfully, by name."""
-        return self.monkeys.by_name
 
 
 @contextmanager
@@ -167,7 +128,9 @@ def build_fleet(
             cluster_uid=settings.platforms.cluster_uid,
             stopping=stopping,
         )
-        fleet = Fleet(context, connected, monkeys, engine_context, caller_search, cache(lambda: _counters(fleet)))
+        fleet = Fleet(
+            context, connected, monkeys, engine_context, caller_search, cache(partial(_counters, context, connected))
+        )
         yield fleet
 
 
@@ -187,10 +150,10 @@ def _measuring(
     return probes_and_judges(context, connected, kinds, closing)
 
 
-def _counters(fleet: Fleet) -> Counters:
+def _counters(context: Context, connected: ConnectedPlatforms) -> Counters:
     from simian_army.app.real_work import Counters  # only counters need this
 
-    return Counters.of(fleet)
+    return Counters.of(context, connected)
 
 
 def _reads_counters(settings: Settings, fault: Fault) -> bool:

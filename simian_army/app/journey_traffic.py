@@ -5,7 +5,7 @@ from functools import partial
 
 from simian_army.app.callers import pod_source, traffic_to_callers
 from simian_army.app.cluster import kubernetes_of
-from simian_army.app.fleet import Fleet
+from simian_army.app.components import Fleet
 from simian_army.core.events.event import Run
 from simian_army.core.model.call_paths import CallPaths
 from simian_army.core.model.callers import may_name

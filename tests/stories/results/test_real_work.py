@@ -12,7 +12,6 @@ import pytest
 from simian_army.actions.inject import preview_fault
 from simian_army.agent.fault_request import FaultRequest
 from simian_army.app.context import open_context, read_config
-from simian_army.app.real_work import Counters
 from simian_army.core.events.event import Phase
 from simian_army.core.events.payloads.faults import EffectData
 from simian_army.core.events.payloads.results import OutcomeData
@@ -774,7 +773,7 @@ def test_series_are_found_before_any_fault(shop, prometheus):
     shop.annotate("Deployment", "mailer", PROGRESS, "jobs_total")
     with shop.app() as app:
         workloads = read_counted_workloads(app.platforms["kubernetes"], [API, FRONT, MAILER])
-        found = Counters.of(app).find_series(list(workloads.values()))
+        found = app.counters().find_series(list(workloads.values()))
     assert {name: (list(series.services), series.has_progress) for name, series in found.items()} == {
         API: (["api"], False),
         FRONT: (["front"], False),
