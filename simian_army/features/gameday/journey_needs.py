@@ -134,14 +134,14 @@ class JourneyNeeds(Struct):
         ways = [(each, name) for each in scheduled for name in each.plugin.needs.faults]
         for name in filter(self._is_allowed_by_hand, self._kinds()):
             options = self.fleet.kinds.options[name]
-            if options.use == "chaos" and not (
-                options.is_test or options.needs_journey or options.target_kind == "job"
-            ):
+            if options.use == "chaos" and not options.is_test and options.target_kind != "job":
                 ways.append((monkey, name))
         if any(each.measures.restart_callers for each in context.monkeys.values()):
             ways.append((monkey, RESTART_FAULT))
         for way, name in ways:
-            if way.platform.name == KUBERNETES and allows_fault(context, way, Fault(name, target), target):
+            # A pod's general opt-in covers an outage too, but only the workload's owner may choose that label.
+            is_kept = way.platform.name == KUBERNETES and not self.fleet.kinds.options[name].needs_journey
+            if is_kept and allows_fault(context, way, Fault(name, target), target):
                 yield f"{CHAOS}.{name}"
 
     def _kinds(self) -> list[str]:
