@@ -507,14 +507,10 @@ def test_counted_errors_of_a_caller_that_was_scaled_to_zero_fail_nothing(shop, p
         assert "front" not in errors(outcome_of(app, run))
 
 
-def test_result_says_if_no_caller_of_a_stopped_service_was_measured(shop, prometheus):
+def test_service_is_not_stopped_if_no_caller_is_counted(shop, prometheus):
     prometheus.internal = "front"
     with shop.app() as app:
-        run, _ = inject(app, "stop")
-        skip_time(shop, app, 60)
-        users = verdict_of(app, run).explanation.users
-    assert users.startswith("Not measured")
-    assert "shop/front" in users
+        assert "shop/front" in denials(run_monkey(app, "stop"))["measurement"]
 
 
 def test_counters_earn_no_pass_if_no_pod_was_ready(shop, prometheus):
