@@ -13,6 +13,7 @@ from simian_army.core.events.event import Phase
 from simian_army.core.events.payloads.results import OutcomeData
 from simian_army.counters import waiting
 from simian_army.counters.presets import PRESETS
+from simian_army.counters.request_reader import RequestReader
 from simian_army.engine.evidence import real_work
 from simian_army.platforms.kubernetes.counted_workloads import read_counted_workloads
 from simian_army.results.runs.failures import FailureLog
@@ -197,3 +198,16 @@ def test_several_clusters_are_not_used_until_one_is_selected(shop, prometheus, c
         verdict, judged = evict(app, prometheus, failing=["haproxy"])
     assert sources_of(judged) == []
     assert "counters.matchers" in verdict.explanation.users
+
+
+@pytest.mark.parametrize(
+    ("setting", "seconds"),
+    [("", [60, 180]), ("proxy_timeout: 10m", [600, 600]), ("proxy_timeout: 0s", [0, 0])],
+)
+def test_each_source_has_its_own_wait_for_hung_requests(shop, prometheus, monkeypatch, setting, seconds):
+    monkeypatch.setattr(RequestReader, "measure", lambda *arguments: arguments[-1].proxy_timeout)
+    shop.configure(more=f"counters: {{prometheus: '{prometheus.url}', preset: [traefik, ingress-nginx], {setting}}}")
+    with shop.app() as app:
+        api = read_counted_workloads(app.counters().cluster, [API])[API]
+        readings = app.counters().request_readings(None, api, "api", is_taken_down=False)
+    assert [reading.read(None, (), 300) for reading in readings] == seconds
