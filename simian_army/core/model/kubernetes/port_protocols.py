@@ -13,7 +13,7 @@ HTTP = "HTTP"
 
 GRPC = "gRPC"
 
-_PROTOCOLS = (
+_PROTOCOLS: tuple[tuple[str, set[str], set[int]], ...] = (
     # The protocol, the words for it in a port's name, and its usual ports. `http-grpc` is gRPC, and `redis-tls` Redis.
     (BLOCKING_SERVERS[22], {"ssh", "sftp"}, {22}),
     (BLOCKING_SERVERS[3306], {"mysql", "mariadb"}, {3306}),
