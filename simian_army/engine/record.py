@@ -21,7 +21,7 @@ from simian_army.core.model.callers import nearest_callers
 from simian_army.core.model.entities import Decision, Fault, Finding, Halt, Mark
 from simian_army.core.model.server_clock import FRESH, carried_forward
 from simian_army.core.model.spared_days import about_fault
-from simian_army.core.model.targets import is_harmed, places_of
+from simian_army.core.model.targets import is_harmed
 from simian_army.core.model.tested_workloads import Location
 from simian_army.core.plugins.optional_methods import is_skipped_by
 from simian_army.core.plugins.protocols import ConfiguredMonkey, Monkey
@@ -236,7 +236,7 @@ def _undisturbed(fault: Fault) -> list[str]:
 
 def _reached_pods(fault: Fault) -> tuple[tuple[str, str, str], ...]:
     pods = [other for other in fault.others if other.kind == "pod" and is_harmed(other)][:MOST_PODS]
-    return tuple((f"{pod.scope}/{pod.name}", "".join(places_of(pod.facts).get("node", ())), pod.group) for pod in pods)
+    return tuple((f"{pod.scope}/{pod.name}", str(pod.facts.get("node", "")), pod.group) for pod in pods)
 
 
 def _declared_times(context: EngineContext, fault: Fault) -> IntentData:

@@ -296,7 +296,7 @@ def test_active_scale_down_knows_its_pods_and_nodes(shop, visitor):
     with shop.app() as app:
         run_monkey(app, "scale")
         (removed,) = until("a pod to go", lambda: pods - set(shop.pods("web")), BUSY)
-
+        app.context.lease.release()
         assert ask(visitor, removed).startswith("✗ Yes.")
         assert ask(visitor, "node-a").startswith("✗ Yes.")
         assert ask(visitor, "node-b").startswith("✓ No.")

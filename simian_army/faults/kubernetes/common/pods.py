@@ -30,7 +30,7 @@ def pods_of_workload(workload: Target) -> Selector:
     if not isinstance(query, str) or not query:
         raise PlatformError(f"{workload}: cannot find the workload's pods, because spec.selector cannot be read")
     owned = ((OWNED_BY, workload.group),)
-    return Selector(kind="pod", scopes=(workload.scope,), labels=query, fields=owned, facts=(PREEMPTS,))
+    return Selector(kind="pod", scopes=(workload.scope,), labels=query, fields=owned, facts=(PREEMPTS, "node"))
 
 
 def pods_using(setting: Target) -> Selector:
