@@ -149,7 +149,7 @@ class PastFault(Value):
 
     - ``way``: how the fault affected the queried targets (see ``Asked.way_of``); empty if it did not.
     - ``until``: when the effect ended, or None while the fault is active.
-    - ``result``: the result of the fault's run.
+    - ``result``: the fault's result, without those of its run's other faults.
     - ``is_certain``: the injection was confirmed.
     - ``has_lasting_harm``: the fault caused a failure or was force-closed, and no recovery has been observed.
     - ``may_have_lasted``: the fault may still have been active at the time that the user asked about, because it is
@@ -363,7 +363,6 @@ def read_faults(
         record = view.record
         faults = {fault.target: fault for fault in record.injected}
         restarted_pods = sum(count for group, count in record.restarted_pods.items() if asked.is_among([group]))
-        result = state_of(view)
         injected = {event.target for event in events if event.phase in (Phase.INJECTED, Phase.OBSERVED)}
         for intent in (each for each in wanted if each.run == run and each.target in faults):
             fault = faults[intent.target]
@@ -375,7 +374,7 @@ def read_faults(
                 name=fault.name,
                 way=way,
                 until=_end_of(fault, by_watchdog=by_watchdog),
-                result=result,
+                result=state_of(view if len(faults) == 1 else view.only(fault)),
                 is_certain=intent.target in injected,
                 has_lasting_harm=has_lasting_harm(fault, events),
                 may_have_lasted=may_last,

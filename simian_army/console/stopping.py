@@ -152,7 +152,7 @@ def _revert(visit: Visit, run: str, halt: int = 0) -> _Left:
     After a halt, the agent may already have reverted some faults. To include those in the result, set ``halt`` to the
     halt's row number in the ledger.
     """
-    reason = visit.values.get("reason", "")
+    reason = visit.reason
     try:
         with visit.open_context() as context:
             if run and is_run_over(context, run):  # its leader may be exiting, and would never respond
@@ -169,7 +169,7 @@ def _revert(visit: Visit, run: str, halt: int = 0) -> _Left:
 
 def _revert_without_ledger(visit: Visit, run: str, error: LedgerError) -> _Left:
     done = list[RevertedFault]()
-    why = reverted_by(visit.actor, visit.values.get("reason", ""))
+    why = reverted_by(visit.actor, visit.reason)
     rest = revert_without_ledger(visit.console.context.loaded, run, why, done.append)
     ended = [f"{each.orphan.fault.target}: reverted. Evidence: {each.proof.detail}" for each in done]
     note = (

@@ -9,6 +9,7 @@ from threading import Event
 
 import pytest
 
+from simian_army.agent.game_day_steps import GameDayPlan, Step
 from simian_army.app.context import open_context, read_config
 from simian_army.config.gameday import load_gameday
 from simian_army.console.game_day import buttons
@@ -33,7 +34,7 @@ from tests.console.game_days import (
     write_day,
 )
 from tests.console.visitor import Visitor, visiting
-from tests.stories.shop import ALWAYS_BLACKOUT, EVICT_PODS, Shop, agent_if, monkey
+from tests.stories.shop import ALWAYS_BLACKOUT, CORDON_NODES, EVICT_PODS, Shop, agent_if, monkey, revert_all, run_monkey
 from tools.cluster.waiting import BUSY, until
 from tools.command import run_simian
 
@@ -265,3 +266,20 @@ def test_stop_reverts_although_the_ledger_refuses_the_command(shop, monkeypatch,
 
         until("the revert", lambda: not shop.cordoned(), BUSY)
         assert ("may continue" in answer) is not is_led_here
+
+
+@pytest.mark.slow
+def test_page_of_an_ended_day_names_a_fault_only_while_it_is_active(shop):
+    shop.configure(CORDON_NODES)
+    with shop.app() as app, visiting(shop) as visitor:
+        log = GameDayLog(app.context.ledger, app.context.event_factory)
+        day = log.start(GameDayPlan("drill", "day.yaml", "digest", (Step("A node", monkey="nodes"),)))
+        run = run_monkey(app, "nodes").run.id
+        log.start_step(day, 1, run)
+        log.end(day, "stuck", f"faults were left active (runs: {run}); revert them with `simian revert --all`")
+
+        assert (
+            f"node node-a is still active; to revert it, run simian revert {run}" in visitor.get(PAGE, day=day.id).text
+        )
+        revert_all(app)
+        assert "simian revert" not in visitor.get(PAGE, day=day.id).text

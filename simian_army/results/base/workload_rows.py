@@ -10,7 +10,7 @@ from simian_army.results.base.explanation import Explanation
 from simian_army.results.base.phrases import duration_text
 
 SEE_ALL = "To see all failures"
-"""The step that stands in for the commands of many failures, in an output that has no table."""
+"""The step that replaces the commands of many failures, in an output that has no table."""
 
 
 class WorkloadRow(Value):
@@ -52,7 +52,7 @@ class WorkloadRow(Value):
 
     @property
     def observed(self) -> str:
-        """What happened, without the workload's name. An observation replaces the headline if the cause is unknown."""
+        """The headline, without the workload's name. An observation replaces it if the cause is unknown."""
         observation = dict(self.explanation.rows()).get("observed")
         return observation or self.explanation.headline.removeprefix(f"{self.name} ")
 
