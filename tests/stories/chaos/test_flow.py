@@ -126,6 +126,7 @@ def test_the_limits_are_checked_again_when_the_intent_is_recorded(shop: Shop) ->
         guards = app.engine.context.guards
         assert [guard.name for guard in guards.when_recorded] == [
             "budget",
+            "outage",
             "skew",
             "stuck",
             "halt",
