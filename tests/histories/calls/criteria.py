@@ -78,11 +78,13 @@ def overlapping_runs_share_a_failure(simulation):
     if history.disturbance != "harmless fault":
         return
     harmed = {name for name in simulation.requests if TARGET in history.routes[name]}
-    shared = [name for name in harmed if name != history.other and history.paths(name, history.other)]
+    shared = [name for name in harmed if history.paths(name, history.other)]
     if _result(simulation, "other") == "failed":
         yield "the harmless fault failed"
     if shared and "passed" in (_result(simulation), _result(simulation, "other")):
         yield f"a run passed, although {shared} failed during both"
+    if shared and len(shared) == len(harmed) and not history.connects and _result(simulation) == "failed":
+        yield "the harmful fault took the blame alone"
 
 
 def daemon_set_is_not_scaled_in(simulation):

@@ -257,6 +257,8 @@ class Simulation:
             if problem:
                 self.denied.add(run_id)
             else:
+                while name != TARGET and MAIN not in {*self.injected, *self.denied}:  # its baseline may be longer
+                    self.clock.sleep(0.5)
                 deadline = self.clock.now() + fault.hold
                 mark = Mark("fleet", run_id, fault.kind, deadline, {}, "")
                 held = HeldFault(run, fault, mark, deadline, self.clock.time + HOLD)
