@@ -277,9 +277,12 @@ def _describe_qualifier(data: OutcomeData, name: str, workload: WorkloadResult) 
 def _describe_partial_pass(evidence: FaultEvidence, name: str) -> str:
     if gaps := counter_gaps(evidence, [name]):
         return describe_counter_gaps(gaps)
+    reasons = list[str]()
     if callers := unproven_routes(evidence, [name]):
-        return describe_unproven_routes(callers, [name])
-    return describe_unmeasured_callers(unmeasured_callers(evidence))
+        reasons.append(describe_unproven_routes(callers, [name]))
+    if callers := unmeasured_callers(evidence):
+        reasons.append(describe_unmeasured_callers(callers))
+    return "; ".join(reasons)
 
 
 def _with_caller_result(
