@@ -90,7 +90,9 @@ def _status(file: Path, *, as_json: bool, detail: Literal["none", "screen", "all
     """Print the status of one fleet, and return a one-line summary."""
     with open_context(read_config_for_reading(file)) as opened, ExitStack() as stack:
         context = with_health_check(opened)
-        count = stack.enter_context(_reading_count(context)) if detail != "none" and not as_json else str
+        is_embedded = context.loaded.settings.platforms.embedded  # those workloads belong to another process
+        has_count = detail != "none" and not (as_json or is_embedded)
+        count = stack.enter_context(_reading_count(context)) if has_count else None
         found = _read(context)
         state = found.state
         faults = active_faults(context, state.watchdog)
@@ -101,7 +103,8 @@ def _status(file: Path, *, as_json: bool, detail: Literal["none", "screen", "all
             output.dump(_as_json(context, found))
         elif detail != "none":
             output.say(headline(context.loaded.settings.fleet, summary), "bold")
-            output.say(count())
+            if count:
+                output.say(count())
             _print(context, found, summary, faults, verbose=detail == "all")
         return _fleet_result(context.loaded.settings.fleet, state, summary)
 
