@@ -241,7 +241,8 @@ class _Outcome(Value):
         if kind == "inconclusive":
             return self._doubt()
         if self.owned is None and (answer := explain_answer(self.evidence)):
-            return answer
+            limits = self._explain_measurement(answer.headline)
+            return replace(limits, notes=(*answer.notes, *limits.notes))
         is_outbound = self.evidence.criteria.cut_port and self._target in self._with("passed")
         return self._outbound_pass() if is_outbound else self._pass()
 

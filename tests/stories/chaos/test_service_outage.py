@@ -92,8 +92,9 @@ def test_needed_service_that_is_listed_as_optional_fails_its_caller(store):
     assert "order" not in explain_for_owner(outcome(store), ["store/Deployment/payment"]).headline
 
 
-def test_the_hold_counts_from_when_the_last_pod_has_gone(store):
-    store.configure(EMAIL_IS_DOWN, journey={"optional": ["store/email"]})
+@pytest.mark.parametrize("is_listed", [True, False])
+def test_the_hold_counts_from_when_the_last_pod_has_gone(store, is_listed):
+    store.configure(EMAIL_IS_DOWN, journey={"optional": ["store/email"]} if is_listed else {})
     with store.shop.app() as app:
         fired = run_monkey(app, "down")
         (open_fault,) = app.fault_holder.active.faults.values()
@@ -107,7 +108,9 @@ def test_the_hold_counts_from_when_the_last_pod_has_gone(store):
         open_fault.hold_until = 0
         assert result(app, fired.run.id)["outcome"] == "clean"
 
-    assert explain_outcome(outcome(store)).headline == "The journey order works without store/email."
+    explanation = explain_outcome(outcome(store))
+    assert explanation.headline == "The journey order works without store/email."
+    assert any("may not use" in note for note in explanation.notes) != is_listed
     assert cell(store, "email") == "works"
 
 
