@@ -133,7 +133,7 @@ class _Denied(Refused):
 
     def __init__(self, decision: Decision, prefix: str = "") -> None:
         fix = decision.fix
-        advice = f"; {fix.text}" if fix and fix.text and fix.change != "command" else ""
+        advice = f"; {fix.text}" if fix and fix.text else ""
         is_blocked = decision.guard == RecoveryGuard.name  # its reason would repeat the failure for each step
         super().__init__(prefix + ("a failure awaits its analysis" if is_blocked else explain(decision) + advice))
         self.command = str(fix.value) if fix and fix.change == "command" else ""
