@@ -15,6 +15,7 @@ from simian_army.core.evidence.fault_evidence import (
     WorkloadEvidence,
 )
 from simian_army.core.evidence.pass_criteria import PassCriteria
+from simian_army.core.model.call_paths import CallPath
 from simian_army.core.model.journeys import Journey, JourneyReach
 from simian_army.report import journey_table as text
 from simian_army.results.fleet.journey_table import build_journey_table
@@ -33,6 +34,7 @@ ORDER = JourneyReach(
     optional=frozenset({EMAIL}),
     called=frozenset({CHECKOUT, PAYMENT, EMAIL, SHIPPING}),
 )
+VIA_CHECKOUT = CallPath((FRONTEND, CHECKOUT))
 SLOWER = {"shows_delay": True, "before_ms": 20.0, "during_ms": 330.0}
 
 
@@ -40,7 +42,7 @@ def outcome(fault, workload, *, result="clean", days_ago=0, run="", first_succes
     """Return a fault's outcome with 35 visits, of which 20 succeeded during the fault."""
     successes = tuple(first_success + second for second in range(20))
     visits = VisitEvidence("order", during=30, last_successes=successes, has_other_faults=route.pop("shared", False))
-    probe = ProbeEvidence("journey order", FRONTEND, visits=visits, **{"requests": 35, **route})
+    probe = ProbeEvidence("journey order", FRONTEND, visits=visits, **{"requests": 35, "path": VIA_CHECKOUT, **route})
     target = WorkloadEvidence(workload, "target", shutdowns=((GONE - 30, GONE),))
     caller = WorkloadEvidence(CHECKOUT, "caller", connections_delayed=was_delayed)
     criteria = PassCriteria(
@@ -89,9 +91,18 @@ def test_the_table_leads_with_the_answer():
         outcome("pod-evict", PAYMENT, result="bad", state="broken", shared=True, **lost(9)),
         outcome("service-outage", PAYMENT, first_success=GONE - 1),
         outcome("service-latency", PAYMENT, was_delayed=False),
+        outcome("service-latency", PAYMENT, path=CallPath((FRONTEND, SHIPPING))),
         outcome("node-cordon", PAYMENT),
     ],
-    ids=["few visits", "inconclusive", "two faults", "a pod remained", "old connections", "other fault"],
+    ids=[
+        "few visits",
+        "inconclusive",
+        "two faults",
+        "a pod remained",
+        "old connections",
+        "another caller",
+        "other fault",
+    ],
 )
 def test_weak_evidence_fills_no_cell(judged):
     assert cells_of_payment(judged) == ["-", "-", "not tested"]
@@ -100,6 +111,10 @@ def test_weak_evidence_fills_no_cell(judged):
 @pytest.mark.parametrize(("failed_at", "cell"), [(GONE - 10, "works"), (GONE + 5, "lost 1 of 35")])
 def test_only_failures_after_the_last_pod_had_gone_count_against_an_outage(failed_at, cell):
     assert cells_of_payment(outcome("service-outage", PAYMENT, **lost(1, failed_at)))[2] == cell
+
+
+def test_a_delay_that_the_journey_did_not_notice_works():
+    assert cells_of_payment(outcome("service-latency", PAYMENT))[1] == "works"
 
 
 def test_the_latest_result_counts_until_it_is_outdated():

@@ -184,6 +184,7 @@ def _delay_cell(
     if route.shows_delay and route.before_ms is not None and route.during_ms is not None:
         return replace(cell, state="slower", added_ms=round(route.during_ms - route.before_ms))
     # A caller that kept its old connections was never delayed, and proves nothing.
-    callers = [workload for workload in evidence.workloads if workload.role == "caller"]
-    was_delayed = any(caller.connections_delayed for caller in callers)
+    direct_caller = route.path.chain[-1] if route.path else route.workload
+    delayed = {workload.name for workload in evidence.workloads if workload.connections_delayed}
+    was_delayed = direct_caller in delayed if direct_caller else bool(delayed)
     return (_with_failures(cell, route) or cell) if was_delayed and visits.during >= BASELINE_VISITS else None
