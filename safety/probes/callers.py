@@ -69,7 +69,7 @@ class CallerTraffic(Struct):
         return self._search(paths).gaps
 
     def path_from(self, paths: CallPaths, group: str) -> CallPath | None:
-        """Return how a workload's calls reach the target. Its routes stand in only for a caller that has opted in."""
+        """Return how a workload's calls reach the target. Its routes count only for a caller that has opted in."""
         path = paths.path_from(group)
         if path is None or not path.stands_in_for:
             return path

@@ -155,7 +155,7 @@ class RequestSource(Value):
 
     @property
     def accountable(self) -> str:
-        """The workload that a failure counts against: the direct caller for which the route stands in, or its own."""
+        """The workload that a failure counts against: the direct caller that the route represents, or else its own."""
         return (self.path and self.path.stands_in_for) or self.group
 
     @property

@@ -253,7 +253,7 @@ class _Route(Value):
         return False
 
     def removals(self, failure: SentRequest) -> list[FaultTimeline]:
-        """Return the faults that took a whole service away, for which a failure is the answer, whatever the limits."""
+        """Return the faults that took a whole service away, during which this failure is a valid result."""
         is_probe = self.limits.role == "configured" and not self.limits.is_journey
         if is_probe or failure.at >= self.works_again:
             return []

@@ -176,7 +176,7 @@ class WorkloadEvidence(Value, omit_defaults=True):
 
 
 class VisitEvidence(Value, omit_defaults=True):
-    """What a journey's visits showed, in addition to the evidence of any route.
+    """The evidence from a journey's visits, in addition to the evidence that every route has.
 
     - ``failed_step``: describes the step that failed most often, and how.
     - ``during``: how many visits began while the fault was in effect.
@@ -197,7 +197,7 @@ class ProbeEvidence(Value, omit_defaults=True):
     """The result of one steady-state probe, or of the test requests to one route. Tolerated probes are left out.
 
     - ``workload``: the workload that the result counts for; empty for a probe in the configuration. That is the
-      ``recipient``, unless its ``path`` to the target makes the route stand in for a direct caller.
+      ``recipient``, unless its ``path`` to the target makes the route count for a direct caller.
     - ``state``: ``broken`` means an outage, such as three failed requests in a row. ``detail`` describes it.
     - ``requests``: the number of HTTP requests; 0 for any other kind of probe.
     - ``shows_delay``: about as many requests as the fault delays were slower by half of its delay, or failed, and

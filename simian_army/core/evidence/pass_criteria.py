@@ -45,7 +45,7 @@ class PassCriteria(PublicValue, omit_defaults=True):
     - ``cut_port``: the port from which the target pod is cut off. Test requests then go to that pod and to a sibling,
       and ``results/verdict/outbound.py`` judges them.
     - ``removes_service``: the target loses all its pods, to show whether a journey needs it. The first outage of a
-      route ends the fault, and is no failure. The ``hold`` counts from when the effect is no longer ``under_way``.
+      route ends the fault without failing it. The ``hold`` counts from when the effect is no longer ``under_way``.
     """
 
     target: tuple[Sign, ...] = ()

@@ -31,7 +31,7 @@ def chain_notes(evidence: FaultEvidence, owned: Collection[str] | None = None) -
 
 
 def routes_for_owner(probes: Sequence[ProbeEvidence], owned: Collection[str]) -> tuple[ProbeEvidence, ...]:
-    """Return the routes that belong to these workloads, or stand in for them, without naming other tenants."""
+    """Return the routes that belong to these workloads, or count for them, without naming other tenants."""
     visible = list[ProbeEvidence]()
     for probe in probes:
         if probe.workload in owned and _is_neighbour(probe.recipient, owned):

@@ -88,7 +88,7 @@ _ASK_FOR_ANALYSIS = Advice("The workload gets no more faults until an operator r
 _ASK_FOR_REVERT = Advice("Ask an operator to undo the change that remains")
 
 _IN_FRONT_OF_PODS = {"service": "Service", **dict.fromkeys(("virtualservice", "backendtrafficpolicy"), "route")}
-"""The kinds of target that lead to the affected workloads, so that they are no dependency of those."""
+"""The kinds of target that route requests to the affected workloads, and so are not their dependencies."""
 
 _MAY_NOT_HAVE_HAPPENED = (Code.NO_EFFECT, Code.EFFECT_UNSEEN, Code.INJECTION_UNKNOWN, Code.NOT_AS_PLANNED)
 

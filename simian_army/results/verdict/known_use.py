@@ -32,7 +32,7 @@ def is_measured(evidence: FaultEvidence, workload: str) -> bool:
         return True
     if workload in subjects(evidence):
         return NO_WORKLOAD in recipients or has_known_callers(evidence, workload)
-    # A route that stands in for a direct caller can reach the target only through that caller.
+    # A route that counts for a direct caller can reach the target only through that caller.
     return any(route.workload == workload for route in known_routes(evidence, {workload, *subjects(evidence)}))
 
 
