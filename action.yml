@@ -1,4 +1,6 @@
 # Runs `simian` in a GitHub workflow. docs/guides/ci.md shows how to use it.
+# The command's report becomes the job summary. The runner needs Linux, and Python with `venv`. The action downloads
+# Python 3.14 if the runner lacks it.
 name: Simian Army
 description: Check manifests, test a service, compare two releases or inject a fault, and report the result
 branding: {icon: shield, color: orange}

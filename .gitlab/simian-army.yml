@@ -1,12 +1,15 @@
 # GitLab CI job templates. docs/guides/ci.md shows how to include and extend them.
 # Defaults are set in the scripts, because a job's variables would override your top-level ones.
 
+# Installs `simian` for your own `script`. SIMIAN_PACKAGE is what pip installs. It defaults to this version from PyPI,
+# once that is published.
 .simian-army:
   image: python:3.14-slim # GitLab needs a shell, which the Simian Army image lacks
   before_script:
     - pip install --quiet --disable-pip-version-check --root-user-action=ignore "${SIMIAN_PACKAGE:-simian-army==0.2.0}"
 
-# Checks the files in SIMIAN_MANIFESTS. The merge request shows the findings.
+# Checks the files in SIMIAN_MANIFESTS, and fails at the severity in SIMIAN_FAIL_ON: `error` (the default) or `warning`.
+# The merge request shows the new findings as Code Quality, provided that the job also runs on the target branch.
 .simian-conform:
   extends: .simian-army
   script:
@@ -17,6 +20,8 @@
       codequality: gl-code-quality-report.json
 
 # Runs SIMIAN_MONKEY once, optionally only on SIMIAN_TARGET. The merge request shows the report.
+# SIMIAN_CONFIG names the configuration, and defaults to simian.yaml. A run that tests nothing only warns, unless
+# SIMIAN_FAIL_ON_NOT_TESTED is "true".
 .simian-once:
   extends: .simian-army
   resource_group: simian-army # one job at a time, because each has its own ledger
@@ -38,6 +43,7 @@
       junit: chaos.xml
 
 # Runs `simian test` on SIMIAN_TARGET, optionally requesting the path SIMIAN_REQUEST.
+# SIMIAN_CONFIG and SIMIAN_FAIL_ON_NOT_TESTED work as in .simian-once.
 .simian-test:
   extends: .simian-once
   script:
@@ -47,6 +53,7 @@
       --report chaos.xml $strict
 
 # Runs `simian test` on a local process. SIMIAN_ARGUMENTS has the options, then `--` and the service's command.
+# SIMIAN_FAIL_ON_NOT_TESTED works as in .simian-once.
 .simian-test-local:
   extends: .simian-army
   script:

@@ -57,7 +57,7 @@ class MonkeySection(Section):
         default=timedelta(minutes=5),
         gt=timedelta(0),
         le=LONGEST_HOLD,
-        description="How long a fault lasts before it is reverted. `pod-blackhole` defaults to 45s.",
+        description="How long a fault lasts before it is reverted. Some faults have a shorter default.",
     )
     dry_run: bool = Field(default=False, description="Enable dry-run mode for this monkey only.")
     budget: MonkeyBudget = optional_section("Limits for this monkey, in addition to `safety.budget`.")

@@ -1,5 +1,14 @@
-# Copies the chart's SQLite ledger into PostgreSQL. Set your own image, fleet name and database URL, and
-# follow docs/guides/ledger.md#with-the-chart, which first stops the agent.
+# Copies the chart's SQLite ledger into PostgreSQL. See docs/guides/ledger.md#move-to-another-ledger.
+#
+# 1. Save this file as copy.yaml, with your own image, fleet name and database URL. Do not set the chart's ledger.url yet.
+# 2. Pause any GitOps tool that would restart the agent. Then stop the agent, and start the copy once its pod is gone:
+#
+#    kubectl --context my-context -n simian-army scale deployment army-simian-army-agent --replicas 0
+#    kubectl --context my-context -n simian-army wait --for delete pod -l app.kubernetes.io/component=agent --timeout 5m
+#    kubectl --context my-context -n simian-army apply -f copy.yaml
+#
+# 3. When the pod's log reports that the events were copied and verified, delete the pod and its ConfigMap.
+# 4. Set ledger.url, and run `helm upgrade`, with --force-conflicts on Helm 4.
 apiVersion: v1
 kind: ConfigMap
 metadata: {name: ledger-copy}

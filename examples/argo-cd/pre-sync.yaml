@@ -1,5 +1,6 @@
 # Blocks an Argo CD sync while the workload has an active fault or a failed run to analyse. See docs/guides/releases.md#argo-cd.
-# Add it to the application's manifests. The Secret must exist in its namespace before the first sync.
+# Add it to the application's manifests, and set WORKLOAD and SIMIAN_URL. The Secret must exist in its namespace before
+# the first sync.
 apiVersion: batch/v1
 kind: Job
 metadata:

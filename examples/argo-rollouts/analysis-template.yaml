@@ -15,7 +15,7 @@ spec:
       value: ""
     - name: step
       value: ""
-    - name: url
+    - name: url # for the Helm release `army` in the namespace `simian-army`
       value: http://army-simian-army-api.simian-army:9106
     - name: secret
       valueFrom:
@@ -29,7 +29,7 @@ spec:
       inconclusiveLimit: 30 # one less than count. By default, the first `inconclusive` pauses the rollout
       consecutiveSuccessLimit: 1 # the first `pass` ends the analysis; requires Argo Rollouts 1.8
       failureLimit: 0 # the first `fail` aborts the rollout
-      consecutiveErrorLimit: 360 # an hour of retries. By default, a 50 s outage of the judge aborts the rollout
+      consecutiveErrorLimit: 360 # aborts the rollout if the judge is unreachable for an hour. The default allows 50 s
       provider:
         web:
           url: "{{args.url}}/v1/comparisons/{{args.comparison}}?new={{args.new}}&old={{args.old}}&namespace={{args.namespace}}&step={{args.step}}&timeout=8"

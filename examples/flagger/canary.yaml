@@ -1,5 +1,8 @@
 # A Canary that advances one step for each `pass` from Simian Army, and is rolled back on `fail`. See docs/guides/releases.md#judge-canaries.
 # Requires Flagger 1.34 or later. Replace SECRET with the `secret` of the comparison `web` in simian.yaml.
+# For blue-green releases and A/B tests, add the hook `confirm-promotion`.
+# By default, the judge compares the Canary's name, NAME, with NAME-primary. If targetRef has another name, every hook
+# needs the `metadata` that is shown below.
 apiVersion: flagger.app/v1beta1
 kind: Canary
 metadata:

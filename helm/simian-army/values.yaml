@@ -28,6 +28,7 @@ config:
       # cluster_uid: ...       # required if dry_run is false: kubectl --context CONTEXT get namespace kube-system -o jsonpath='{.metadata.uid}'
       namespaces: ["*"]        # without wildcards, the chart creates a Role in each namespace instead of cluster-wide rules
   # watchdog: {namespace: ...}  # an existing namespace for the watchdog's records; by default the chart creates one
+  #                             # change it only while no fault is active
   # console: {start: true}     # the agent serves the console on loopback, for kubectl simian console; {listen: ""} disables it
   # observe: {summaries: true} # a ConfigMap in each namespace, so that engineers can run `kubectl simian why` with the view role
   # journeys: {order: {workload: shop/frontend, steps: [GET /]}}  # see docs/guides/journeys.md
@@ -81,6 +82,8 @@ serviceAccounts:
   agent: {create: true, name: "", annotations: {}}
   watchdog: {create: true, name: "", annotations: {}}
 
+# To use a private CA, mount it, and name its file in a probe's `ca`, the ledger's `sslrootcert`, or the variables
+# REQUESTS_CA_BUNDLE (for notifications) and AWS_CA_BUNDLE.
 env: []                        # for ${env:NAME} in config: - {name: NAME, valueFrom: {secretKeyRef: ...}}
 volumes: []                    # added to all pods, for example for your CA certificates: - {name: company, configMap: {name: company-ca}}
 volumeMounts: []               # - {name: company, mountPath: /etc/company, readOnly: true}
@@ -91,7 +94,10 @@ agent:
   grace: 60                    # termination grace period in seconds; the agent reverts its faults before it exits
   resources:
     requests: {cpu: 50m, memory: 192Mi}
-    limits: {memory: 1792Mi}   # shared with the sessions of `kubectl simian`; a lower limit admits fewer at a time
+    # The commands of `kubectl simian` share this limit. The default admits five long-running commands, such as `inject`,
+    # and two short ones, such as `why`. Any further command waits up to 10 s, and then exits with 3. Commands that stop
+    # faults are never refused, and neither are `resume`, `status`, `approve` and a game day's controls.
+    limits: {memory: 1792Mi}
   annotations: {}
   labels: {}
   nodeSelector: {}
@@ -114,6 +120,7 @@ watchdog:
   priorityClassName: ""
 
 # The pre-upgrade Job. It validates the new configuration, so that a mistake stops the upgrade instead of the agents.
+# It mounts no volumes, so turn it off if a volume provides your plug-ins.
 validate:
   enabled: true
   resources:

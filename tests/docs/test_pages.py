@@ -12,6 +12,7 @@ import unittest
 from collections.abc import Callable
 from datetime import UTC, datetime
 from pathlib import Path
+from random import Random
 from textwrap import dedent
 from types import ModuleType
 from typing import Any
@@ -28,6 +29,7 @@ from simian_army.core.fault_options import FaultOptions
 from simian_army.core.plugins.by_hand import DEFAULT_HOLD
 from simian_army.core.plugins.discovery import KINDS, installed
 from simian_army.core.util.manual_pages import manual_page
+from simian_army.core.util.values import replace
 from simian_army.engine.decisions.guard_options import FLAGS, GuardOptions
 from simian_army.features.resilience import failures
 from simian_army.features.resilience.harness import messages, proxy
@@ -39,7 +41,7 @@ from simian_army.testing import FaultCase, KubernetesWorld, conformance
 from tests.config.samples import KNOWN
 from tests.crash.points import CASES
 from tests.faults.suites import SUITES
-from tests.safety.scenes import scene
+from tests.safety.scenes import pod, scene
 from tests.sources import source_files
 from tools.docs import (
     configuration,
@@ -371,20 +373,22 @@ def test_the_table_of_results_has_each_with_its_exit_code() -> None:
 
 @pytest.mark.registry
 def test_authors_of_plug_ins_find_every_attribute_and_entry_point_and_examples_that_work() -> None:
-    page, _, fault = read("docs/guides/plug-ins.md").partition("## A fault\n")
-    told = {name for row in re.findall(r"^\| (`.*?) \|", fault, re.MULTILINE) for name in re.findall(r"`(\w+)`", row)}
-    members = {name for name in vars(FaultKind) if not name.startswith("_")}
+    page = read("docs/guides/plug-ins.md").partition("## A fault\n")[0]
+    without_docstring = {name for name, member in vars(FaultKind).items() if name[0] != "_" and not member.__doc__}
+    assert without_docstring <= set(re.findall(r"``(\w+)``", inspect.getdoc(FaultKind)))
     in_help = set(re.findall(r"^- ``(\w+)``:", inspect.getdoc(FaultOptions), re.MULTILINE))
-    assert members | set(FaultOptions.__struct_fields__) == told | in_help
+    assert set(FaultOptions.__struct_fields__) - vars(FaultKind).keys() == in_help - vars(FaultKind).keys()
     assert {*re.findall(r"simian_army\.\w+s\b", page)} >= {*KINDS.values()}
 
     assert f"{GuardOptions.__module__}.GuardOptions" in page
     assert {*re.findall(r"^- ``(\w+)``:", inspect.getdoc(GuardOptions), re.MULTILINE)} >= {*FLAGS}
 
-    code, _rule, monkey, its_test = re.findall(r"```python\n(.*?)```", page, re.DOTALL)
+    code, _rule, monkey = re.findall(r"```python\n(.*?)```", page, re.DOTALL)
     there: dict[str, Any] = {}
-    exec(code + monkey + its_test, there)
-    there["test_oldest_pod_comes_first"]()
+    exec(code + monkey, there)
+    old = replace(pod("old"), created=datetime(2025, 1, 1, tzinfo=UTC))
+    new = replace(pod("new"), created=datetime(2026, 1, 1, tzinfo=UTC))
+    assert [fault.target for fault in there["Oldest"]().propose([new, old], Random(0))] == [old, new]
     guard: Guard = there["PayDay"]()
     days = {day: guard(scene(now=datetime(2026, 3, day, 12, tzinfo=UTC))).allowed for day in (24, 25, 26)}
     assert days == {24: True, 25: False, 26: True}

@@ -6,7 +6,7 @@ from collections.abc import Iterator
 
 from simian_army.agent.web import server
 from simian_army.cli import judge
-from simian_army.config import gameday, gameday_spec, probes, yaml_text
+from simian_army.config import gameday, gameday_spec, journeys, probes, yaml_text
 from simian_army.config.manifests import loader, reader
 from simian_army.console.access import LARGEST_FORM
 from simian_army.core.model.resilience import routes
@@ -16,6 +16,7 @@ from simian_army.features.resilience.replicas.local import env_files
 from simian_army.judge import named_comparison
 from simian_army.judge.losses import history_file
 from simian_army.judge.metrics import files, rows, series
+from simian_army.measuring import visit
 from simian_army.platforms import probe_server, prometheus_series
 from simian_army.scheduler.calendars import events, feed
 from tools.docs.tables import DOCS, table
@@ -38,6 +39,7 @@ def _rows() -> Iterator[tuple[str, ...]]:
     )
     yield "A game day file's steps", f"{gameday.MOST_STEPS}"
     yield "A GameDay object", f"{gameday_spec.MOST_STEPS} steps", f"{gameday_spec.MOST_PROBES} probes in one list"
+    yield "A journey", f"{journeys.MAX_STEPS} steps", f"{_size(visit.LIMIT)} in each response"
     yield "A query, selector or cron expression", f"{text.MAX_LENGTH:,} characters"
     yield "A probe's headers", f"{probes.MAX_HEADERS} headers", f"{probes.MAX_HEADER:,} characters in each"
     yield (

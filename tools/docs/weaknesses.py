@@ -1,8 +1,9 @@
-"""Generate the table of weaknesses, and a section for each, from the registry of checks."""
+"""Generate a section for each weakness from the registry of checks."""
 
 from __future__ import annotations
 
 from collections.abc import Iterator
+from itertools import groupby
 from typing import Any
 
 from simian_army.core.model.resilience.weakness_ids import SPLIT_FROM
@@ -13,20 +14,23 @@ from tools.docs.tables import DOCS, table
 PAGE = DOCS / "reference/weaknesses.md"
 
 
-def part(name: str) -> str:
-    """The overview, or the sections."""
-    checks = all_checks().values()
-    if name == "overview":
-        rows = ((check.test, f"[`{check.id}`](#{check.id})", check.fix_summary) for check in checks)
-        return table(("test", "weakness", "fix that is tried"), rows)
-    return "\n\n".join(paragraph for check in checks for paragraph in _section(check))
+def part(_name: str) -> str:
+    """The sections, under a heading for each test."""
+    paragraphs = list[str]()
+    for test, checks in groupby(all_checks().values(), key=lambda check: check.test):
+        paragraphs.append(f"## {test.capitalize()}")
+        for check in checks:
+            paragraphs += _section(check)
+    return "\n\n".join(paragraphs)
 
 
 def _section(check: Check[Any]) -> Iterator[str]:
-    yield f"## {check.id}"
+    yield f"### {check.id}"
     yield check.why
     yield f"**Evidence:** {check.evidence}."
     yield f"**Fix:** {check.advice}"
+    if check.fix_summary:
+        yield f"**Patch tried:** {check.fix_summary}."
     if check.settings:
         yield table(("library", "what works"), ((each.library, each.text) for each in check.settings))
     if older := SPLIT_FROM.get(check.id):

@@ -151,9 +151,10 @@ type BlastRadius = Selector | Sequence[Selector] | None
 class FaultKind(Protocol):
     """A kind of fault: the change that it makes to a target, and how to undo that change.
 
-    ``target_kind`` is the kind of target that it affects. A ``reversible`` fault is held in place for its duration and
-    then reverted; any other fault, such as an eviction, is called momentary. ``replaces`` is True if the fault destroys
-    objects that a controller then recreates.
+    ``name`` is its entry point's name, and ``target_kind`` is the kind of target that it affects on its ``platform``,
+    such as ``service``. A ``reversible`` fault is held in place for its duration and then reverted; any other fault,
+    such as an eviction, is called momentary. ``replaces`` is True if the fault destroys objects that a controller then
+    recreates.
 
     ``params`` documents the fault's parameters, and ``undo`` the fields of its undo data. Both map names to one-line
     descriptions. In ``params`` the value may instead be a ``Param`` with a type and limits. ``restores`` lists the
@@ -193,7 +194,10 @@ class FaultKind(Protocol):
         ...
 
     def blast_radius(self, fault: Fault) -> BlastRadius:
-        """Return selectors for everything that the fault affects besides its target, or None if there is nothing."""
+        """Return selectors for everything that the fault affects besides its target, or None if there is nothing.
+
+        Those objects must opt in too.
+        """
         ...
 
     def prepare(self, fault: Fault) -> Json | None:
