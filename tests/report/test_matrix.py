@@ -92,4 +92,4 @@ def test_names_and_details_stay_text() -> None:
     plain = coverage_of(row("web", "store", evict=FAILED))
     tags = Tags(web_page.write_coverage([hostile]))
     assert tags.tags - {"code"} <= Tags(web_page.write_coverage([plain])).tags
-    assert tags.active == {"href"}
+    assert tags.active == set()

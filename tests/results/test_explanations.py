@@ -34,7 +34,8 @@ def late():
 def test_failure_has_its_cause_and_advice():
     explanation = explain_outcome(late())
     assert explanation.headline == "shop/web did not recover within 5 min of losing a pod."
-    assert (explanation.cause, explanation.cause_code) == (NO_IMAGE.text, "missing-image")
+    assert explanation.cause == "Its replacement could not pull its image."
+    assert explanation.cause_code == "missing-image"
     assert explanation.users == "None of 3,000 requests to shop/web failed."
     *fixes, analyse = explanation.next
     assert (fixes, analyse.command) == (advice_for(NO_IMAGE), "simian analyse r1 --cause 'missing image'")

@@ -394,7 +394,7 @@ def test_a_group_that_did_not_recover_is_denied_until_the_cause_is_recorded() ->
     verdict = guard(scene(recent=[failed_run()]))
     assert denied(verdict) == (
         "faults on shop/Deployment/web have been blocked since 2026-01-23 12:00:00 UTC, because run run-uid-x "
-        "(pod-evict on pod uid-x) failed: 1 of 4 pods are ready. "
+        "(pod-evict on pod uid-x) failed: 1 of 4 pods were ready. "
         "To allow faults again, check that the workload is healthy, then record the cause of the failure"
     )
     assert verdict.fix == Fix("command", value="simian analyse run-uid-x")

@@ -66,7 +66,7 @@ def denied_by(*guards: str) -> AuditEvent:
     [
         ([intended(), SEEN, REVERTED, CLEAN], INJECTED, DONE, "Held for 5 min, then reverted."),
         ([intended(), SEEN, REVERTED, CLEAN], REFUSED, "injected", "pod shop/web-1"),
-        ([intended(), REVERTED, BAD], ANY, "bad", "3 of 4 are ready"),
+        ([intended(), REVERTED, BAD], ANY, "bad", "3 of 4 were ready"),
         ([intended(), REVERTED_EARLY, CLEAN], INJECTED, "cut short", "halted by bob"),
         ([intended(), event(Phase.STUCK, detail="forbidden")], INJECTED, "stuck", "forbidden"),
         ([intended(hold=0), event(Phase.UNKNOWN, detail="no answer"), BAD], INJECTED, "unknown", "no answer"),

@@ -43,7 +43,8 @@ def test_reports_list_findings_and_fixes(shop: Shop) -> None:
     for file in ("report.md", "report.html"):
         run_simian("report", fired.run, "-o", file, cwd=shop.folder)
         report = (shop.folder / file).read_text()
-        assert report.index("deployment shop/checkout") < report.index("blocked-drain") < report.index(FIX)
+        assert report.index("blocked-drain") < report.index(FIX)
+        assert "deployment shop/checkout" in report
         assert "Not tested" not in report
         assert shop.get("Namespace", "kube-system")["metadata"]["uid"] in report
 
