@@ -210,7 +210,7 @@ class CallerRestarts(Struct):
         monkey = self.plan.monkey
         if denied := opt_in_denial(self.context, monkey, self.state.held.fault, [pod]):
             return Reason(Code.DENIED, denied.reason)
-        is_measured = any(route.source.group == pod.group for route in self.state.routes())
+        is_measured = any(pod.group in route.source.workloads for route in self.state.routes())
         return NO_REASON if is_measured or monkey.measures.has_http_probe else UNMEASURED
 
     def _why_ending(self) -> Reason:

@@ -32,6 +32,7 @@ from tests.stories.pooled_caller import (
     LATENCY,
     PROXY_PODS,
     add_caller,
+    caller_objects,
     configure,
     halt,
     hold_to_the_end,
@@ -89,6 +90,18 @@ def stranded(verdict):
 def coverage_of_front(app):
     cell = next(row for row in read_coverage(app).workloads if row.name == "shop/front").cells["service-latency"]
     return cell.state
+
+
+def test_caller_that_is_measured_through_its_own_caller_is_restarted(shop):
+    port = shop.get("Service", "front")["spec"]["ports"][0]["port"]
+    edge, service = caller_objects("edge", "shop", "/products", port)
+    edge["spec"]["template"]["spec"]["containers"][0]["args"] = ["--backend=http://front:80"]
+    shop.create(edge, service)
+    shop.annotate("Deployment", "front", "simian-army/request", None)
+    with shop.app() as app:
+        run = inject(app)
+        wait_for_delay(app, run)
+        assert steps_of(app, run).count("evict") == 3
 
 
 def test_callers_are_moved_to_the_proxy_and_back(shop, front):
