@@ -263,7 +263,7 @@ COUNTED = "; 40 connections went through the proxy pods; connections opened befo
             seen({"latency": 5, "stream": "both"}, request=None),
             (
                 True,
-                "requested 5 ms in each direction; not measured: the Service's pods have no HTTP readiness probe; set the `probe` parameter to an HTTP path",
+                "requested 5 ms in each direction; not measured: the Service's pods have no HTTP readiness probe; if they speak HTTP, set `probe` to a path",
             ),
         ),
     ],

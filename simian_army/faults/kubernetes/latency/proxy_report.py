@@ -13,7 +13,7 @@ from simian_army.faults.kubernetes.latency.proxy_manifests import COUNT
 from simian_army.faults.kubernetes.latency.proxy_pods import Reports
 from simian_army.sidecar.proxy_pod.messages import Measurement, ProxySpec
 
-NO_READINESS_PROBE = "the Service's pods have no HTTP readiness probe; set the `probe` parameter to an HTTP path"
+NO_READINESS_PROBE = "the Service's pods have no HTTP readiness probe; if they speak HTTP, set `probe` to a path"
 NO_CLIENT = "no client has connected yet; clients are affected once their DNS caches expire"
 
 _WORDS: Mapping[str, Callable[[Mapping[str, Any]], str]] = {
