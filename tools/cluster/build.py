@@ -187,6 +187,20 @@ def go_program(source: Path) -> Path:
     return _once(f"{source.stem}-{hashlib.sha256(source.read_bytes()).hexdigest()[:12]}", source.stem, make)
 
 
+def go_module(source: Path) -> Path:
+    """Return the program built from a folder with a go.mod and Go files."""
+    files = [source / "go.mod", *sorted(source.glob("*.go"))]
+    digest = hashlib.sha256(b"".join(file.read_bytes() for file in files)).hexdigest()[:12]
+
+    def make(place: Path) -> Path:
+        for file in files:  # Go writes a go.sum next to them
+            shutil.copy(file, place)
+        _go(["build", "-ldflags=-s -w", "-o", "new", "."], place)
+        return place / "new"
+
+    return _once(f"{source.name}-{digest}", source.name, make)
+
+
 def _once(folder: str, name: str, make: Callable[[Path], Path]) -> Path:
     """Return the binary in the cache. ``make`` builds it in a folder if it is not there."""
     place = cache() / folder

@@ -4,7 +4,7 @@ from __future__ import annotations
 
 import shutil
 from collections.abc import Iterator, Sequence
-from contextlib import contextmanager
+from contextlib import AbstractContextManager, contextmanager
 from dataclasses import dataclass
 from math import nan
 from pathlib import Path
@@ -16,6 +16,7 @@ from tools.cluster.waiting import CLOCK, until
 from tools.weaknesses.installation import PYTHON
 
 CLIENT = Path(__file__).with_name("client.py")
+SHOPPER = Path(__file__).with_name("shopper.py")
 
 
 @dataclass(frozen=True, slots=True)
@@ -51,22 +52,33 @@ class Traffic:
         return sorted(map(parse, lines), key=lambda request: request.at)
 
 
-@contextmanager
-def send_traffic(release: Release, namespace: str, service: str, route: str, rate: int) -> Iterator[Traffic]:
+def send_traffic(
+    release: Release, namespace: str, service: str, route: str, rate: int
+) -> AbstractContextManager[Traffic]:
     """Send requests to a Service until the block ends. The client runs on the node, so no fault can affect it."""
-    spec = release.node.admin.get(f"{CORE}/namespaces/{namespace}/services/{service}")["spec"]
-    address = f"{spec['clusterIP']}:{spec['ports'][0]['port']}{route}"
-    with send_requests(release, f"{namespace}-{service}", address, rate) as traffic:
-        yield traffic
+    return send_requests(release, f"{namespace}-{service}", _address(release, namespace, service) + route, rate)
 
 
-@contextmanager
 def send_requests(
     release: Release, name: str, address: str, rate: int, *, method: str = "GET", host: str = "shop"
-) -> Iterator[Traffic]:
+) -> AbstractContextManager[Traffic]:
     """Send requests to an address, given as ``IP:PORT/PATH``, until the block ends."""
-    client = (str(PYTHON), "-I", "-u", str(CLIENT), "new", address, str(rate), method, host)
-    with release.node.running(f"requests-{name}", *client) as log:
+    return _run_client(release, f"requests-{name}", rate, str(CLIENT), "new", address, str(rate), method, host)
+
+
+def place_orders(release: Release, namespace: str, service: str) -> AbstractContextManager[Traffic]:
+    """Order from the shop once a second, until the block ends. Each result is a whole order."""
+    return _run_client(release, f"orders-{namespace}", 1, str(SHOPPER), _address(release, namespace, service))
+
+
+def _address(release: Release, namespace: str, service: str) -> str:
+    spec = release.node.admin.get(f"{CORE}/namespaces/{namespace}/services/{service}")["spec"]
+    return f"{spec['clusterIP']}:{spec['ports'][0]['port']}"
+
+
+@contextmanager
+def _run_client(release: Release, name: str, rate: int, *arguments: str) -> Iterator[Traffic]:
+    with release.node.running(name, str(PYTHON), "-I", "-u", *arguments) as log:
         try:
             until(f"the first response of {name}", log.read_text)
             yield Traffic(log, rate)

@@ -45,7 +45,7 @@ SAFETY = {
 AGENT_VALUES = {"agent": {"resources": {"requests": {"cpu": "200m"}, "limits": {"memory": "6Gi"}}}}
 """The memory limit admits a session for each concurrent scenario, and the other node's hogs compete for the CPU."""
 BY_HAND = {
-    "rights": {"faults": ["pod-delete", "scale-down", "test-pod"]},
+    "rights": {"faults": ["pod-delete", "scale-down", "service-outage", "test-pod"]},
     "config": {"resilience": {"image": image_name(QUICK_SIDECAR)}},
 }
 """The chart's values for `simian inject` and `simian test`. The nodes cannot pull the default sidecar."""

@@ -14,11 +14,13 @@ from tests.real.monkeys.scenarios import (
     pod_loss,
     real_work,
     settings,
+    shop,
     timing,
 )
 
 # The longest come first, so that the others run alongside them.
 _MODULES = (
+    shop,
     latency,
     blackhole,
     settings,
