@@ -10,13 +10,16 @@ PYTEST := $(BIN)/pytest
 WORKERS ?= 4
 # without cached bytecode, every worker and every process that a test starts would recompile all modules
 unexport PYTHONDONTWRITEBYTECODE
+# `make test-real KUBERNETES=1.38.0` builds that version from its Go modules, instead of using conda-forge's
+KUBERNETES :=
+export SIMIAN_TEST_KUBERNETES := $(KUBERNETES)
 
 # Hypothesis's plugin parses all our modules in each worker, so targets without property tests turn it off
 NO_PROPERTIES := -p no:hypothesispytest
 
 EVERYDAY := demo quick test test-slow test-real coverage check format lint docs site clean
 
-.PHONY: help help-all demo quick test test-slow test-crash coverage test-real test-install test-node test-context test-lowest programs check format lint crash soak freezes mutants bench verdict latency monkeys packets fleet weaknesses cluster docs site screenshot lock image push release clean
+.PHONY: help help-all demo quick test test-slow test-crash coverage test-real test-install test-node test-context test-lowest test-newest programs check format lint crash soak freezes mutants bench verdict latency monkeys packets fleet weaknesses cluster docs site screenshot lock image push release clean
 
 help: ## list the everyday targets
 	@for target in $(EVERYDAY); do awk -F ':.*## ' -v target=$$target '$$1 == target {printf "  %-12s%s\n", $$1, $$2}' Makefile; done

@@ -10,22 +10,35 @@ import fcntl
 import hashlib
 import json
 import os
+import re
 import shutil
 import subprocess
 import sys
 from collections.abc import Callable
 from pathlib import Path
 
-KUBERNETES = "1.34.3"
+CONDA_KUBERNETES = "1.34.3"
+KUBERNETES = os.environ.get("SIMIAN_TEST_KUBERNETES") or CONDA_KUBERNETES
+"""The version of the real clusters. Any other version than conda-forge's is built from its Go modules."""
+IS_KUBERNETES_BUILT = KUBERNETES != CONDA_KUBERNETES
+KUBERNETES_PARTS = (
+    "kube-apiserver",
+    "kube-controller-manager",
+    "kube-scheduler",
+    "kubelet",
+    "kube-proxy",
+    "kubectl",
+)
+
 CONDA_VERSIONS = {
     "actionlint": "1.7.12",
     "coredns": "1.8.4",
     "docker-compose": "5.5.1",
     "etcd": "3.4.16",
-    "kubernetes-client": KUBERNETES,
+    "kubernetes-client": CONDA_KUBERNETES,
     "kubernetes-helm": "4.2.0",
-    "kubernetes-node": KUBERNETES,
-    "kubernetes-server": KUBERNETES,
+    "kubernetes-node": CONDA_KUBERNETES,
+    "kubernetes-server": CONDA_KUBERNETES,
     "prometheus": "2.34.0",
     "traefik": "3.7.1",
 }
@@ -66,8 +79,8 @@ TERMINAL = Path("/dev/tty")
 QUICK_BUILD = ("-gcflags=all=-N -l -dwarf=false -c=1", "-ldflags=-s -w")
 """Builds without optimisation, for programs that take much longer to compile than they ever run."""
 
-INSTALL_TIMEOUT = 3600
-"""Seconds. The largest Go program takes several minutes on two idle cores."""
+INSTALL_TIMEOUT = 3 * 3600
+"""Seconds. Kubernetes takes a quarter of an hour on two idle cores, and much longer on a busy machine."""
 
 
 class CannotBuildError(Exception):
@@ -97,17 +110,17 @@ def conda_package(name: str) -> Path:
 
 def plane() -> Path:
     """Return the folder with kube-apiserver, kube-controller-manager and kube-scheduler."""
-    return conda_package("kubernetes-server") / "bin"
+    return _kubernetes_programs("kubernetes-server")
 
 
 def node() -> Path:
     """Return the folder with the kubelet and kube-proxy."""
-    return conda_package("kubernetes-node") / "bin"
+    return _kubernetes_programs("kubernetes-node")
 
 
 def etcd() -> Path:
     """The etcd server."""
-    return conda_package("etcd") / "bin/etcd"
+    return _kubernetes_programs("etcd") / "etcd"
 
 
 def kwok() -> Path:
@@ -122,7 +135,7 @@ def kwok_stages() -> Path:
 
 def kubectl() -> Path:
     """The kubectl binary, for running the commands that users type."""
-    return conda_package("kubernetes-client") / "bin/kubectl"
+    return _kubernetes_programs("kubernetes-client") / "kubectl"
 
 
 def helm() -> Path:
@@ -214,6 +227,31 @@ def _once(folder: str, name: str, make: Callable[[Path], Path]) -> Path:
             say(f"installing {folder} into {place} (once; a build takes minutes) ...")
             make(place).rename(binary)
     return binary
+
+
+def _kubernetes_programs(package: str) -> Path:
+    """Return the folder with the programs of this conda-forge package, for the chosen version of Kubernetes."""
+    if IS_KUBERNETES_BUILT:
+        return _once(f"kubernetes-{KUBERNETES}", "bin", _build_kubernetes)
+    return conda_package(package) / "bin"
+
+
+def _build_kubernetes(place: Path) -> Path:
+    """Build Kubernetes and the etcd that it depends on into a new folder."""
+    major, minor, patch = KUBERNETES.split(".", 2)
+    # Its go.mod takes some modules from its own folders. They are also published, as v0.MINOR.PATCH.
+    original = (_download(place, f"k8s.io/kubernetes@v{KUBERNETES}") / "go.mod").read_text()
+    staged = re.findall(r"(k8s\.io/\S+) => \./staging/", original)
+    pins = [f"replace {module} => {module} v0.{minor}.{patch}" for module in staged]
+    source = place / "src"
+    (source / "go.mod").write_text("\n".join(["module cluster", f"require k8s.io/kubernetes v{KUBERNETES}", *pins]))
+
+    version = {"gitVersion": f"v{KUBERNETES}", "gitMajor": major, "gitMinor": minor}
+    stamps = " ".join(f"-X k8s.io/component-base/version.{key}={value}" for key, value in version.items())
+    commands = [*(f"k8s.io/kubernetes/cmd/{name}" for name in KUBERNETES_PARTS), "go.etcd.io/etcd/server/v3"]
+    _go(["build", "-gcflags=all=-dwarf=false -c=1", f"-ldflags=-s -w {stamps}", "-o", "new/", *commands], source)
+    (source / "new/server").rename(source / "new/etcd")
+    return source / "new"
 
 
 def _conda_install(place: Path, requirement: str) -> Path:
@@ -316,5 +354,5 @@ def _kwok(place: Path) -> Path:
 if __name__ == "__main__":
     for package in CONDA_VERSIONS:
         print(conda_package(package), flush=True)
-    for part in (toxiproxy, kwok, definitions, sarif_schema):  # in the order in which CI needs them
+    for part in (plane, toxiproxy, kwok, definitions, sarif_schema):  # in the order in which CI needs them
         print(part(), flush=True)

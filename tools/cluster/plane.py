@@ -18,8 +18,10 @@ CLIENT = ("--kube-api-qps=3000", "--kube-api-burst=6000", "--leader-elect=false"
 """Flags of the controller manager and the scheduler: without them, thousands of pods take very long."""
 
 ETCD_FLAGS = ("--unsafe-no-fsync", "--logger=zap", "--log-level=warn")
-ETCD_PROGRESS = "--experimental-watch-progress-notify-interval"
+ETCD_PROGRESS = f"--{'' if build.IS_KUBERNETES_BUILT else 'experimental-'}watch-progress-notify-interval"
 """Before etcd 3.4.31, the API server cannot request a watch's progress, so its caches need regular notifications."""
+WATCH_LIST = () if build.IS_KUBERNETES_BUILT else ("--feature-gates=WatchList=false",)
+"""With conda-forge's etcd, this feature would refuse every watch that has no resourceVersion, such as kwok's."""
 RARE_PROGRESS = "2s"
 """An interval that halves an idle cluster's CPU time, but is within the 3 s that the API server waits."""
 
@@ -229,8 +231,7 @@ class Cluster:
     def _server_flags(self) -> list[str]:
         """Return the flags of every API server."""
         return [
-            # With our etcd, this feature would refuse every watch that has no resourceVersion, such as kwok's.
-            "--feature-gates=WatchList=false",
+            *WATCH_LIST,
             "--service-cluster-ip-range=10.96.0.0/16",
             f"--service-account-key-file={self.folder}/sa.key",
             f"--service-account-signing-key-file={self.folder}/sa.key",
