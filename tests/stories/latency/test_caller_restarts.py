@@ -92,7 +92,7 @@ def coverage_of_front(app):
     return cell.state
 
 
-def test_caller_that_is_measured_through_its_own_caller_is_restarted(shop):
+def test_caller_that_is_measured_through_its_own_caller_is_restarted(shop, front):
     port = shop.get("Service", "front")["spec"]["ports"][0]["port"]
     edge, service = caller_objects("edge", "shop", "/products", port)
     edge["spec"]["template"]["spec"]["containers"][0]["args"] = ["--backend=http://front:80"]
@@ -100,8 +100,8 @@ def test_caller_that_is_measured_through_its_own_caller_is_restarted(shop):
     shop.annotate("Deployment", "front", "simian-army/request", None)
     with shop.app() as app:
         run = inject(app)
-        wait_for_delay(app, run)
-        assert steps_of(app, run).count("evict") == 3
+        hold_to_the_end(app, run, front)
+        assert steps_of(app, run).count("evict") == 6
 
 
 def test_callers_are_moved_to_the_proxy_and_back(shop, front):
