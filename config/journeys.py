@@ -139,7 +139,7 @@ class CaptureSection(Section):
         return self
 
 
-class StepSection(Section):
+class JourneyStepSection(Section):
     """One request of a journey. A step without other keys can be written as just `GET /`."""
 
     request: Request = Field(examples=["GET /cart"], description="Method and path, such as `GET /cart`.")
@@ -186,7 +186,7 @@ class StepSection(Section):
         return headers
 
     @model_validator(mode="after")
-    def _check_keys(self) -> StepSection:
+    def _check_keys(self) -> JourneyStepSection:
         mistakes = list[Found]()
         if self.form is not None and self.json is not None:
             mistakes.append(("json", "a request has only one body", "remove `form` or `json`"))
@@ -223,7 +223,7 @@ class JourneySection(Section):
 
     workload: str = Field(default="", description="Workload where the journey starts, such as `shop/frontend`.")
     url: Url | None = Field(default=None, description="Scheme, host and port. Defaults to the workload's Service.")
-    steps: tuple[StepSection, ...] = Field(
+    steps: tuple[JourneyStepSection, ...] = Field(
         max_length=MAX_STEPS, examples=["[GET /]"], description="Requests of one visit, in order; at most 20."
     )
     required: Names = Field(default=(), description="Workloads that the journey cannot work without.")

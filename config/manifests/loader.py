@@ -28,7 +28,7 @@ class TooLargeError(yaml.MarkedYAMLError):
         super().__init__(problem=problem, problem_mark=mark)
 
 
-class Section(dict[str, Any]):
+class LocatedMapping(dict[str, Any]):
     """A YAML mapping in a manifest, with the line number of each key."""
 
     lines: Mapping[str, int] = {}
@@ -59,9 +59,9 @@ class ManifestLoader(_Loader):  # type: ignore[misc]
         except (AttributeError, LookupError, TypeError, ValueError) as error:
             raise _wrong_tag(node) from error
 
-    def construct_section(self, node: yaml.MappingNode) -> Iterator[Section]:
+    def construct_section(self, node: yaml.MappingNode) -> Iterator[LocatedMapping]:
         """Construct a mapping that records the line number of each key."""
-        section = Section()
+        section = LocatedMapping()
         yield section  # PyYAML fills it in later, which avoids recursion
         if not isinstance(node, yaml.MappingNode):
             raise _wrong_tag(node)
@@ -191,7 +191,7 @@ def _first_step(content: Any, path: str) -> tuple[Any, str] | None:
         if not match or int(match[1]) >= len(content):
             return None
         return int(match[1]), path[match.end() :].removeprefix(".")
-    if not isinstance(content, Section):
+    if not isinstance(content, LocatedMapping):
         return None
     keys = [key for key in content.lines if path == key or path.startswith((f"{key}.", f"{key}["))]
     key = max(keys, key=len, default=None)  # keys may have dots, such as app.kubernetes.io/name

@@ -11,7 +11,7 @@ from typing import Any
 import yaml
 
 from simian_army.config.manifests.kustomizations import Changes, find_changes
-from simian_army.config.manifests.loader import Items, Section, TooLargeError, line_of, read_documents
+from simian_army.config.manifests.loader import Items, LocatedMapping, TooLargeError, line_of, read_documents
 from simian_army.config.yaml_text import paste_hint
 from simian_army.core.util.errors import ConfigError, Mistake, UsageError
 from simian_army.core.util.text import decode
@@ -168,7 +168,7 @@ def _objects(file: str, line: int, content: Any) -> Iterator[Manifest]:
         raise _mistake(file, line_of(content, "items", line), "the `items` field of a List must be a list of objects")
     for item_line, item in zip(items.lines, items, strict=True):
         # a typed list such as DeploymentList sets the kind for all of its items
-        if isinstance(item, Section) and kind != LIST:
+        if isinstance(item, LocatedMapping) and kind != LIST:
             item.setdefault("apiVersion", content.get("apiVersion"))
             item.setdefault("kind", kind.removesuffix(LIST))
         yield from _objects(file, item_line, item)

@@ -24,7 +24,7 @@ from simian_army.core.model.tested_workloads import is_other_cluster
 from simian_army.core.plugins.discovery import installed
 from simian_army.results.explain.later_events import END_PHASES
 from simian_army.results.fleet import summary_codes as codes
-from simian_army.results.fleet.namespace_summary import HISTORY_DAYS, MAX_FAULTS, Denial
+from simian_army.results.fleet.namespace_summary import HISTORY_DAYS, MAX_FAULTS, SummaryDenial
 from simian_army.results.fleet.workload_faults import WorkloadFault, reached_workloads
 from simian_army.results.fleet.workload_view import FleetRecords
 from simian_army.results.runs.failures import FAILURE_PHASES, WorkloadFailure, read_failures
@@ -39,7 +39,7 @@ _SEARCHED = 3
 _order = attrgetter("at", "run", "target")
 
 
-class WorkloadHistory(Struct):
+class WorkloadActivity(Struct):
     """The recent history of every workload. The first update reads ``HISTORY_DAYS``, and later ones only new events.
 
     - ``only``: the one workload to read, whose faults then also get their texts; empty for all.
@@ -53,7 +53,7 @@ class WorkloadHistory(Struct):
     only: str = ""
     find_leader: Callable[[], bool | None] = lambda: None
     _faults: dict[tuple[str, bool], list[WorkloadFault]] = field(default_factory=dict)
-    _denials: dict[str, Denial] = field(default_factory=dict)
+    _denials: dict[str, SummaryDenial] = field(default_factory=dict)
     _failures: Sequence[WorkloadFailure] = ()
     _last_seq: int | None = None
     _open_faults: int = 0
@@ -185,7 +185,7 @@ class WorkloadHistory(Struct):
         guard_codes = guard_codes or {codes.WITHDRAWN}  # a person's or a command's denial has no guard
         is_configured = any(monkey.name == event.entry for monkey in self.context.loaded.settings.monkeys)
         monkey = event.entry if is_configured else ""
-        self._denials[workload] = Denial(event.at, event.run, monkey, tuple(sorted(guard_codes)))
+        self._denials[workload] = SummaryDenial(event.at, event.run, monkey, tuple(sorted(guard_codes)))
 
     def _is_from_this_cluster(self, event: AuditEvent) -> bool:
         return not is_other_cluster(EventData.of(event).cluster, self._cluster)

@@ -10,7 +10,7 @@ from simian_army.app.fleet import Fleet
 from simian_army.app.halt_sources import halt_reader
 from simian_army.app.retests import read_retest_statuses
 from simian_army.app.screening import MonkeyScreening, combine, find_consent, screen_workloads
-from simian_army.app.workload_history import WorkloadHistory
+from simian_army.app.workload_history import WorkloadActivity
 from simian_army.app.workloads import FACTS
 from simian_army.core.model.entities import Selector
 from simian_army.core.model.targets import WORKLOAD_KINDS, group_as_target
@@ -29,7 +29,7 @@ def read_workload_view(fleet: Fleet, workload: str, monkeys: Iterable[Configured
     Raises:
         LedgerError: the ledger cannot be read.
     """
-    history = WorkloadHistory(fleet.context, workload, fleet.context.is_led)
+    history = WorkloadActivity(fleet.context, workload, fleet.context.is_led)
     history.update()
     records = with_halts(history.records(), survey_halts(fleet))
     records = replace(records, retests=read_retest_statuses(fleet, workload=workload))

@@ -31,7 +31,7 @@ from simian_army.core.util.text import join_first, quoted, suggest_or_list
 from simian_army.core.util.threads import in_background
 from simian_army.core.util.values import replace
 from simian_army.engine.confinement import likely_namespace
-from simian_army.engine.conformity.findings import KUBERNETES, Findings, check_manifests, check_platforms
+from simian_army.engine.conformity.findings import KUBERNETES, ConformityFindings, check_manifests, check_platforms
 from simian_army.engine.conformity.pod_monkeys import POD_LABELS, pod_of
 from simian_army.report.findings.gitlab import write_code_quality
 from simian_army.report.findings.sarif import write_sarif
@@ -129,7 +129,7 @@ def conform(
     return int(any(finding.severity in failing for finding in found.findings))
 
 
-def _only_target(found: Findings, name: str, again: str) -> Findings:
+def _only_target(found: ConformityFindings, name: str, again: str) -> ConformityFindings:
     if not name:
         return found
     meant = _find_meant(found, name)
@@ -140,7 +140,7 @@ def _only_target(found: Findings, name: str, again: str) -> Findings:
     return meant
 
 
-def _find_meant(found: Findings, name: str) -> Findings | None:
+def _find_meant(found: ConformityFindings, name: str) -> ConformityFindings | None:
     """Return the part of the result that is about the named target or namespace; None if there is none."""
     checked = [target for target in found.checked if _is_meant(name, target)]
     # a namespace is not among the checked targets, but it can still have findings
@@ -152,7 +152,7 @@ def _find_meant(found: Findings, name: str) -> Findings | None:
     return replace(found, checked=checked, findings=findings, unchecked=unchecked, skipped=skipped)
 
 
-def _only_owner(found: Findings, owner: str | None) -> Findings:
+def _only_owner(found: ConformityFindings, owner: str | None) -> ConformityFindings:
     if owner is None:
         return found
     checked = [target for target in found.checked if owner in _owners(target)]
@@ -170,7 +170,7 @@ def _owners(target: Target) -> Sequence[str]:
     return owners_of(pod_of(target) if POD_LABELS in target.facts else target)
 
 
-def _only_rule(found: Findings, rule: str) -> Findings:
+def _only_rule(found: ConformityFindings, rule: str) -> ConformityFindings:
     if not rule:
         return found
     known = {*reasons(found.findings), *found.rules, *WEAKNESS_IDS}
@@ -188,7 +188,7 @@ def _is_owner_meant(name: str, owner: str) -> bool:
     return name in (owner, scope, short_name, f"{scope}/{short_name}")
 
 
-def _note_unchecked(found: Findings) -> None:
+def _note_unchecked(found: ConformityFindings) -> None:
     parts = [owner.split("/", 2) for owner in found.unchecked]
     unsupported = sorted(f"{kind} {scope}/{name}" for scope, kind, name in parts)
     skipped = sorted(map(str, found.skipped))
@@ -199,7 +199,7 @@ def _note_unchecked(found: Findings) -> None:
         output.note(f"not checked (opted out, scaled to zero or one-off hook): {join_first(skipped, output.MAX_ROWS)}")
 
 
-def _check_platforms(config: Path, name: str, *, with_coverage: bool) -> Findings:
+def _check_platforms(config: Path, name: str, *, with_coverage: bool) -> ConformityFindings:
     """Check the configured platforms against the conformity rules, or only the namespace of a named target."""
     with (
         open_context(read_config_for_reading(config)) as context,
@@ -218,7 +218,7 @@ def _check_platforms(config: Path, name: str, *, with_coverage: bool) -> Finding
         return found
 
 
-def _check_around(fleet: Fleet, name: str) -> Findings:
+def _check_around(fleet: Fleet, name: str) -> ConformityFindings:
     if namespace := likely_namespace(name):
         with suppress(PlatformError):
             found = check_platforms(fleet.engine_context, fleet.platforms, namespace)
@@ -227,7 +227,9 @@ def _check_around(fleet: Fleet, name: str) -> Findings:
     return check_platforms(fleet.engine_context, fleet.platforms)
 
 
-def _check_files(files: Sequence[str], config: Path, namespace: str | None) -> tuple[Findings, ConfigError | None]:
+def _check_files(
+    files: Sequence[str], config: Path, namespace: str | None
+) -> tuple[ConformityFindings, ConfigError | None]:
     """Check manifest files, and return the findings and any errors in the files. No configuration is needed."""
     from simian_army.config.manifests.reader import read_manifests
 
@@ -240,7 +242,7 @@ def _check_files(files: Sequence[str], config: Path, namespace: str | None) -> t
     return found, ConfigError(manifests.mistakes) if manifests.mistakes else None
 
 
-def _text(found: Findings, form: Form) -> str:
+def _text(found: ConformityFindings, form: Form) -> str:
     if form in (Form.SARIF, Form.CODE_QUALITY):
         to_fix = [finding for finding in found.findings if finding.state == "fix"]
         if any(file_lines_of(finding.target) is None for finding in to_fix):
@@ -268,7 +270,7 @@ def _place(finding: Finding) -> dict[str, object]:
     return {FILE: facts[FILE], LINE: (facts.get(LINES) or [facts[LINE]])[0]} if FILE in facts else {}
 
 
-def _print(found: Findings, again: str, rule: str, *, verbose: bool) -> None:
+def _print(found: ConformityFindings, again: str, rule: str, *, verbose: bool) -> None:
     """Print the findings as text. ``again`` has the user's options that a suggested command must repeat."""
     findings = sorted(found.findings, key=rank)
     is_short = verbose or len({_title(finding) for finding in findings}) <= FEW

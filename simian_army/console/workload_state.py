@@ -10,7 +10,7 @@ from msgspec import Struct, field
 from simian_army.actions.fleet_state import FleetState
 from simian_army.app.cached_read import CachedRead
 from simian_army.app.retests import read_retest_statuses
-from simian_army.app.workload_history import WorkloadHistory
+from simian_army.app.workload_history import WorkloadActivity
 from simian_army.app.workload_views import screen_workload, with_halts
 from simian_army.console.model import Console
 from simian_army.core.events.event import Phase
@@ -77,7 +77,7 @@ class WorkloadViews(Struct):
 
     def _create_sources(self, workload: str, platform: str) -> _Sources:
         context = self.console.context
-        history = WorkloadHistory(context, workload, self.console.readings.is_led)
+        history = WorkloadActivity(context, workload, self.console.readings.is_led)
 
         def read_ledger() -> FleetRecords:
             history.update()

@@ -17,7 +17,7 @@ from simian_army.core.util.text import counted
 from simian_army.core.util.values import Value, replace
 from simian_army.judge.differences import is_number
 from simian_army.judge.judge import Judge
-from simian_army.judge.metrics.chart_samples import History
+from simian_army.judge.metrics.chart_samples import MetricHistory
 from simian_army.judge.metrics.counters import refuse_counter
 from simian_army.judge.metrics.members import Members
 from simian_army.judge.metrics.reader import MetricSource, SampleReader
@@ -86,7 +86,7 @@ class ComparisonSettings(Value):
     def __call__(self) -> RunComparison:
         """Create the comparison for a new run."""
         reader = SampleReader(self.source, self.every)
-        return RunComparison(self, reader, History(self.every), Judge(self.metrics, self.rules))
+        return RunComparison(self, reader, MetricHistory(self.every), Judge(self.metrics, self.rules))
 
 
 class RunComparison(Struct):
@@ -101,7 +101,7 @@ class RunComparison(Struct):
 
     comparison: ComparisonSettings
     reader: SampleReader
-    history: History
+    history: MetricHistory
     judge: Judge
     affected: dict[str, list[str]] = field(default_factory=dict)
     group: set[str] = field(default_factory=set)

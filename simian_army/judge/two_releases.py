@@ -61,7 +61,7 @@ class Compared(Value):
         return [*self.measured.notes, *self.measured.hints(unknown), *(self.losses.notes if self.losses else ())]
 
 
-class Row(Value):
+class MetricRow(Value):
     """One metric's row in the results table.
 
     - ``affected``: the median for the new release.
@@ -127,7 +127,7 @@ def add_to_history(compared: Compared, store: HistoryStore, naming: Naming, now:
     return replace(compared, judgement=totals.judgement, losses=losses)
 
 
-def worst_first(compared: Compared) -> list[Row]:
+def worst_first(compared: Compared) -> list[MetricRow]:
     """Return a row for each metric, worst first.
 
     Metrics that fail this comparison come first, followed by those whose total change since the baseline release
@@ -136,7 +136,7 @@ def worst_first(compared: Compared) -> list[Row]:
     measured = compared.measured
     losses = {loss.name: loss for loss in compared.losses.metrics} if compared.losses else {}
     rows = [
-        Row(
+        MetricRow(
             metric,
             result,
             _median(measured.affected[metric.name]),
@@ -170,7 +170,7 @@ def _median(series: Series) -> float | None:
     return middle if middle is None or math.isfinite(middle) else statistics.median_low(values)
 
 
-def _rank(row: Row) -> tuple[bool, bool, bool, int, float]:
+def _rank(row: MetricRow) -> tuple[bool, bool, bool, int, float]:
     status = row.result.status
     difference = row.result.difference
     has_lost = row.loss is not None and row.loss.status == "harmed"

@@ -17,7 +17,7 @@ from simian_army.judge.differences import FURTHEST, in_units, margin
 from simian_army.judge.losses.totals import Losses
 from simian_army.judge.metrics.series import Buckets
 from simian_army.judge.model import Metric, MetricStatus, Series, Verdict
-from simian_army.judge.two_releases import Compared, Row, worst_first
+from simian_army.judge.two_releases import Compared, MetricRow, worst_first
 from simian_army.judge.words import RESULTS, WORST_FIRST, difference_text, release_text, rounded, value_text
 from simian_army.report.charts import Axis
 from simian_army.report.comparison_charts import Lines, loss_chart, release_chart
@@ -116,7 +116,7 @@ def write_page(compared: Compared, form: Literal["html", "json"]) -> str:
 # --- page content
 
 
-def _page(compared: Compared, rows: Sequence[Row]) -> Page:
+def _page(compared: Compared, rows: Sequence[MetricRow]) -> Page:
     judgement = compared.judgement
     measured = compared.measured
     losses = compared.losses
@@ -145,7 +145,7 @@ def _has_dates(buckets: Buckets | None) -> bool:
     return buckets is not None and DATES[0] <= buckets.start < buckets.end <= DATES[1]
 
 
-def _metric(row: Row, lines: Lines | None, baseline: str) -> PageMetric:
+def _metric(row: MetricRow, lines: Lines | None, baseline: str) -> PageMetric:
     result = row.result
     loss = row.loss
     new, old, difference, low, high = _short((row.affected, row.unaffected, result.difference, result.low, result.high))
@@ -188,7 +188,7 @@ def _short(values: Iterable[float | None]) -> list[float | None]:
 # --- HTML
 
 
-def _html(page: Page, rows: Sequence[Row]) -> str:
+def _html(page: Page, rows: Sequence[MetricRow]) -> str:
     metrics = {row.metric.name: row.metric for row in rows}
     has_sums = page.losses is not None and len(page.losses.releases) > 1  # one release needs no cumulative view
     lost = page.losses.metrics if page.losses and has_sums else ()
@@ -220,7 +220,7 @@ def _html(page: Page, rows: Sequence[Row]) -> str:
     )
 
 
-def _facts(page: Page, rows: Sequence[Row], *, has_sums: bool) -> Mapping[str, str]:
+def _facts(page: Page, rows: Sequence[MetricRow], *, has_sums: bool) -> Mapping[str, str]:
     facts = {"Compared with the old release": _counted(row.result.status for row in rows)}
     if has_sums:
         facts["Compared with the baseline"] = _counted(row.loss.status for row in rows if row.loss)

@@ -6,7 +6,7 @@ from collections import Counter
 from collections.abc import Collection
 
 from simian_army.core.util.values import Value
-from simian_army.report.matrix import CELL_SYMBOLS, NOT_EXPECTED, Group, Line, group_by_owner
+from simian_army.report.matrix import CELL_SYMBOLS, NOT_EXPECTED, Group, MatrixRow, group_by_owner
 from simian_army.results.fleet.coverage import NOT_OPTED_IN, PROTECTED, Coverage
 
 ACTIVE = "fault active"
@@ -64,7 +64,7 @@ class FleetMap(Value):
         """The groups, starting with those that get a whole row. Such a row would otherwise interrupt the columns."""
         return sorted(self.groups, key=self.is_wide, reverse=True)
 
-    def is_active(self, line: Line) -> bool:
+    def is_active(self, line: MatrixRow) -> bool:
         """Return True if a fault affects this workload."""
         return line.id in self.active
 

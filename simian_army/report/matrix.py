@@ -54,7 +54,7 @@ class Mark(Value):
         return CELL_SYMBOLS.get(self.state, NOT_EXPECTED)
 
 
-class Line(Value):
+class MatrixRow(Value):
     """A workload, with its overall state and a mark for each column. A fault that does not apply has None."""
 
     id: str
@@ -68,7 +68,7 @@ class Group(Value):
 
     owner: str
     totals: Totals
-    lines: tuple[Line, ...]
+    lines: tuple[MatrixRow, ...]
 
     @property
     def counts(self) -> Counter[str]:
@@ -85,7 +85,7 @@ class Matrix(Value):
     columns: tuple[str, ...]
     unused_columns: tuple[str, ...]
     groups: tuple[Group, ...]
-    folded: tuple[Line, ...]
+    folded: tuple[MatrixRow, ...]
 
     @property
     def counts(self) -> Counter[str]:
@@ -136,12 +136,12 @@ def _owner(workload: WorkloadCoverage) -> str:
     return ", ".join(workload.owners) or NO_OWNER
 
 
-def _line(workload: WorkloadCoverage, columns: Sequence[str]) -> Line:
+def _line(workload: WorkloadCoverage, columns: Sequence[str]) -> MatrixRow:
     is_opted_out = workload.has_opted_out and workload.state == NOT_OPTED_IN
     text = "opted out" if is_opted_out else overall_text(workload)
     overall = Mark(WITH_CAVEAT if workload.qualifier else workload.state, text)
     cells = map(workload.cells.get, columns)
-    return Line(workload.id, workload.name, overall, tuple(_mark(cell) if cell else None for cell in cells))
+    return MatrixRow(workload.id, workload.name, overall, tuple(_mark(cell) if cell else None for cell in cells))
 
 
 def _mark(cell: Cell) -> Mark:

@@ -15,7 +15,7 @@ from simian_army.core.model.entities import Fault, Target
 from simian_army.core.model.kubernetes.pods import Callers, Excuse, PodChange
 from simian_army.core.util.values import replace
 from simian_army.engine.evidence.pod_exits import Injection
-from simian_army.engine.evidence.pod_history import WorkloadHistory
+from simian_army.engine.evidence.pod_history import WorkloadPods
 from simian_army.engine.evidence.pod_rules import Circumstances, Stop, judge_pods
 from simian_army.engine.evidence.pod_signs import Period
 from simian_army.engine.evidence.pod_watch import PodWatch
@@ -81,7 +81,7 @@ def size(memory, policy="RestartContainer"):
 
 
 def watch(listed, *changes):
-    workload = WorkloadHistory(CLOCK, threading.RLock())
+    workload = WorkloadPods(CLOCK, threading.RLock())
     workload.replace(listed)
     for change in changes:
         workload.update(change)
@@ -353,7 +353,7 @@ def test_departure_names_the_killed_container():
 
 @pytest.mark.parametrize(("ready_since", "lowest"), [(-3600, 1), (0, 1), (1, 0)])
 def test_lowest_ready_count_before_the_first_list(ready_since, lowest):
-    workload = WorkloadHistory(CLOCK, threading.RLock())
+    workload = WorkloadPods(CLOCK, threading.RLock())
     workload.replace([pod(since=ready_since)])
 
     assert workload.lowest_ready(INJECTED) == lowest

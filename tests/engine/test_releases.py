@@ -11,7 +11,7 @@ from simian_army.core.model.kubernetes.pods import PodState
 from simian_army.core.util.values import replace
 from simian_army.engine.evidence.other_changes import IN_FLIGHT, find_release
 from simian_army.engine.evidence.pod_exits import Injection
-from simian_army.engine.evidence.pod_history import WorkloadHistory
+from simian_army.engine.evidence.pod_history import WorkloadPods
 
 INJECTED = datetime(2026, 11, 23, 12, tzinfo=UTC)
 
@@ -36,7 +36,7 @@ def starts(created, ready, template="new", image="web:2"):
 def release_start(changes, *, now=100, ours=(), is_changed_by_us=False, template_of_b="old"):
     """Return when the watch saw the release begin."""
     second = 0
-    history = WorkloadHistory(SimpleNamespace(now=lambda: INJECTED + timedelta(seconds=second)), threading.RLock())
+    history = WorkloadPods(SimpleNamespace(now=lambda: INJECTED + timedelta(seconds=second)), threading.RLock())
     history.replace([pod("a"), pod("b", template_of_b)])
     for second, state in sorted(changes, key=lambda change: change[0]):
         if second <= now:

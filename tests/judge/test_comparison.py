@@ -16,7 +16,7 @@ import pytest
 from simian_army.core.util.conversion import convert
 from simian_army.core.util.values import replace
 from simian_army.judge.comparison import ComparisonSettings
-from simian_army.judge.metrics.chart_samples import History
+from simian_army.judge.metrics.chart_samples import MetricHistory
 from simian_army.judge.metrics.members import parse_members
 from simian_army.judge.metrics.prometheus import PrometheusMetrics
 from simian_army.judge.model import Judgement, Metric, MetricResult, Rules
@@ -143,7 +143,7 @@ def test_members_that_stay_worse_after_a_harmless_fault_fail_it() -> None:
 def test_thousands_of_metrics_and_samples_stay_small_in_the_ledger() -> None:
     metrics = [MetricResult(f"path {number}", "scored", "ok", "") for number in range(2000)]
     metrics[1999] = replace(metrics[1999], status="harmed")
-    history = History(5)
+    history = MetricHistory(5)
     for number in range(600):
         history.add(number * 5, [1 / 3] * 2000, [2 / 3] * 2000, [1.0] * 2000)
     kept = history.added_to(Judgement("fail", "", 0, 1, tuple(metrics), 600))

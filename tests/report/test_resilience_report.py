@@ -11,7 +11,7 @@ import pytest
 
 from simian_army.core.events.payloads.results import ResilienceData
 from simian_army.core.model.resilience.model import CheckResult, ResilienceReport, ResilienceTest, Weakness
-from simian_army.core.model.resilience.request_plots import Mark, Plot, RouteCounts
+from simian_army.core.model.resilience.request_plots import Plot, PlotMark, RouteCounts
 from simian_army.core.util.values import replace
 from simian_army.features.resilience.registry import all_checks
 from simian_army.features.resilience.report.figures import figure_of, plots_showing
@@ -119,12 +119,12 @@ def test_tenants_text_stays_text():
     assert HOSTILE[:10] in "".join(cases(report_of(HOSTILE_TESTS)))
 
 
-def plot(stage: str, *marks: Mark, failed: tuple[int, ...] = (0, 1, 1)) -> Plot:
+def plot(stage: str, *marks: PlotMark, failed: tuple[int, ...] = (0, 1, 1)) -> Plot:
     return Plot(stage, 0, 1, (RouteCounts("/", (1,) * len(failed), failed, (0,) * len(failed)),), marks)
 
 
 def test_each_weakness_shows_the_stage_in_which_it_appeared():
-    restarted = plot("refusal", Mark("probe", 2))
+    restarted = plot("refusal", PlotMark("probe", 2))
     repeated = plot("refusal")
     hang = plot("hangs", failed=(0, 0))
     failover = plot("failover")
@@ -139,5 +139,5 @@ def test_each_weakness_shows_the_stage_in_which_it_appeared():
 
 @pytest.mark.parametrize(("failed", "lost"), [((5, 5, 0, 0), False), ((5, 5, 5, 0), True)])
 def test_failures_before_a_pod_is_ready_do_not_count(failed, lost):
-    start = plot("startup", Mark("start", 0), Mark("ready", 1.5), failed=failed)
+    start = plot("startup", PlotMark("start", 0), PlotMark("ready", 1.5), failed=failed)
     assert ("lost" in figure_of(start, None, "", is_local=False).legend) == lost

@@ -6,7 +6,7 @@ from datetime import UTC, datetime
 
 from simian_army.core.model.resilience.dependency_facts import Cell, DependencyFacts, RouteFacts
 from simian_army.core.model.resilience.model import CheckResult, ResilienceReport, ResilienceTest, Weakness
-from simian_army.core.model.resilience.request_plots import Mark, Plot, RouteCounts
+from simian_army.core.model.resilience.request_plots import Plot, PlotMark, RouteCounts
 from simian_army.core.util.values import replace
 from simian_army.features.resilience.registry import all_checks
 from simian_army.report import model
@@ -53,15 +53,15 @@ def results_with(path: str, dependency: str, exempt: str, container: str) -> Res
             checks=tuple(CheckResult(name, "not tested", NEVER) for name in ("no-timeout", "no-reconnect")),
         ),
     )
-    stop = (Mark("deletion", 0), Mark("exit", 0.5), Mark("drained", 2))
-    outage = (Mark("outage", 0), Mark("unready", 110), Mark("probe", 110))
+    stop = (PlotMark("deletion", 0), PlotMark("exit", 0.5), PlotMark("drained", 2))
+    outage = (PlotMark("outage", 0), PlotMark("unready", 110), PlotMark("probe", 110))
     plots = (
         Plot(
             "startup",
             0,
             1,
             (RouteCounts(path, (0, 3, 3, 3), (3, 0, 0, 0), ZEROS),),
-            (Mark("start", 0), Mark("ready", 1)),
+            (PlotMark("start", 0), PlotMark("ready", 1)),
             "startup",
         ),
         Plot(

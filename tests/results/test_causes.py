@@ -19,7 +19,7 @@ from simian_army.core.model.kubernetes.pods import PodChange, PodEvent
 from simian_army.core.model.server_clock import ServerDate
 from simian_army.engine.evidence.diagnosis import find_problems
 from simian_army.engine.evidence.pod_exits import Injection
-from simian_army.engine.evidence.pod_history import WorkloadHistory
+from simian_army.engine.evidence.pod_history import WorkloadPods
 from simian_army.platforms.kubernetes import warning_events
 from simian_army.platforms.kubernetes.object_events import REPORTER
 from simian_army.platforms.kubernetes.pod_feeds import PodFeeds
@@ -76,7 +76,7 @@ def judge(monkeypatch):
 
         monkeypatch.setattr(warning_events, "_list", listed)
         monkeypatch.setattr(warning_events, "_controllers", lambda *_: {"replicaset"})
-        history = WorkloadHistory(SimpleNamespace(now=lambda: INJECTED + timedelta(seconds=30)), threading.RLock())
+        history = WorkloadPods(SimpleNamespace(now=lambda: INJECTED + timedelta(seconds=30)), threading.RLock())
         history.replace([])
         if container:
             pod = {"status": {field: [{"name": "app", "image": IMAGE, "ready": False, **container}]}}
@@ -221,7 +221,7 @@ def test_our_own_event_is_no_observation(judge):
 def test_pod_that_the_guards_saw_is_no_replacement_whatever_its_timestamp():
     target = Target("kubernetes", "pod", "uid", "web-1", "shop", WEB, INJECTED, {})
     pod = pod_state(target, STATE_FIELDS.decode(json.dumps(pod_with(app=exited(1)))))
-    history = WorkloadHistory(SimpleNamespace(now=lambda: INJECTED + timedelta(seconds=30)), threading.RLock())
+    history = WorkloadPods(SimpleNamespace(now=lambda: INJECTED + timedelta(seconds=30)), threading.RLock())
     history.replace([pod])
     crash = PodEvent(at=INJECTED, change=PodChange.CRASHED, group=WEB, pod="shop/web-1", container="app")
 
@@ -232,7 +232,7 @@ def test_pod_that_the_guards_saw_is_no_replacement_whatever_its_timestamp():
 
 def late(*pods, **facts):
     """Return the cause for a workload that did not recover, and had these pods at the limit."""
-    history = WorkloadHistory(SimpleNamespace(now=lambda: INJECTED + timedelta(seconds=30)), threading.RLock())
+    history = WorkloadPods(SimpleNamespace(now=lambda: INJECTED + timedelta(seconds=30)), threading.RLock())
     history.replace([])
     for number, pod in enumerate(pods):
         target = Target("kubernetes", "pod", str(number), f"web-{number}", "shop", WEB, INJECTED, {})

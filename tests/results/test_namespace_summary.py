@@ -11,10 +11,10 @@ from simian_army.core.util.values import replace
 from simian_army.features.summaries.texts import TEXTS
 from simian_army.results.fleet.namespace_summary import (
     MAX_SIZE,
-    Denial,
     NamespaceSummary,
     PastFault,
     Screening,
+    SummaryDenial,
     WorkloadSummary,
     decode_summary,
     encode_summary,
@@ -84,7 +84,7 @@ def test_invalid_optional_field_is_blanked(name: str, value: object) -> None:
 def test_invalid_required_field_drops_only_its_entry() -> None:
     faults = (replace(FAULTS[0], run="two words"), FAULTS[1])
     screenings = (replace(SCREENING, monkey="two words"), SCREENING)
-    denial = Denial(NOON, "abcdefghij", "pods", ("two words",))
+    denial = SummaryDenial(NOON, "abcdefghij", "pods", ("two words",))
     found, warnings = published(WorkloadSummary("Deployment", "web", screenings, denial, faults))
     assert found == WorkloadSummary("Deployment", "web", (SCREENING,), faults=(FAULTS[1],))
     assert warnings == 3

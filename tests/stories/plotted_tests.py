@@ -2,14 +2,14 @@
 
 import pytest
 
-from simian_army.core.model.resilience.request_plots import Mark, Plot, RouteCounts
+from simian_army.core.model.resilience.request_plots import Plot, PlotMark, RouteCounts
 from simian_army.core.util.values import replace
 from simian_army.features.resilience.runner import Runner
 from tests.stories.resilience_results import DROPS_REQUESTS
 from tests.stories.shop import Shop
 from tools.command import run_simian
 
-PLOT = Plot("shutdown", -1, 1, (RouteCounts("/", (9, 0), (0, 7), (0, 0)),), (Mark("deletion", 0),), "shutdown")
+PLOT = Plot("shutdown", -1, 1, (RouteCounts("/", (9, 0), (0, 7), (0, 0)),), (PlotMark("deletion", 0),), "shutdown")
 PLOTTED = "9 succeeded, 7 failed"
 TEST = ("test", "shop/web", "--only", "shutdown", "--report", "r.html", "--report", "r.xml")
 

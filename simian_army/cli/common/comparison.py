@@ -9,7 +9,7 @@ import msgspec
 from simian_army.core.util.text import printable
 from simian_army.judge.losses.totals import Loss, Losses
 from simian_army.judge.model import Metric
-from simian_army.judge.two_releases import Compared, Row, worst_first
+from simian_army.judge.two_releases import Compared, MetricRow, worst_first
 from simian_army.judge.words import RESULTS, difference_text, release_text, value_text
 from simian_army.terminal import output
 
@@ -50,7 +50,7 @@ def print_comparison(compared: Compared, more: str, *, as_json: bool) -> None:
         output.note(f"More samples may give a conclusive result: compare {more}.")
 
 
-def _cells(row: Row) -> tuple[str, ...]:
+def _cells(row: MetricRow) -> tuple[str, ...]:
     values = value_text(row.affected), value_text(row.unaffected), difference_text(row.metric, row.result.difference)
     return *values, row.allowed, RESULTS[row.result.status], row.metric.name
 

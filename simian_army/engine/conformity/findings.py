@@ -24,7 +24,7 @@ from simian_army.results.fleet.coverage import Coverage
 KUBERNETES = "kubernetes"
 
 
-class Findings(Value):
+class ConformityFindings(Value):
     """The result of a conformity check.
 
     ``gaps`` has an error for each namespace or region that could not be read. ``unchecked`` names the owners of pods
@@ -41,7 +41,9 @@ class Findings(Value):
     skipped: Sequence[Target] = ()
 
 
-def check_platforms(context: EngineContext, platforms: Mapping[str, Platform], namespace: str = "") -> Findings:
+def check_platforms(
+    context: EngineContext, platforms: Mapping[str, Platform], namespace: str = ""
+) -> ConformityFindings:
     """Run every read-only monkey against the live platforms, and return the combined findings.
 
     If no read-only monkey is configured, run a default conformity monkey on each platform. With a ``namespace``,
@@ -74,13 +76,15 @@ def check_platforms(context: EngineContext, platforms: Mapping[str, Platform], n
     owners = [target.group for target in checked.values() if target.facts.get(OWNER_PODS)]
     unchecked = _not_among(covered, owners)
     rules = {rule for monkey in monkeys for rule in rule_names_of(monkey.plugin)}
-    found = Findings(covered, list(findings.values()), list(dict.fromkeys(gaps)), unchecked=unchecked, rules=rules)
+    found = ConformityFindings(
+        covered, list(findings.values()), list(dict.fromkeys(gaps)), unchecked=unchecked, rules=rules
+    )
     return _set_aside_skipped(found, examined)
 
 
 def check_manifests(
     manifests: Sequence[Manifest], monkeys: Sequence[Mapping[str, Any]], namespace: str | None = None
-) -> Findings:
+) -> ConformityFindings:
     """Check Kubernetes manifests against the conformity rules.
 
     ``monkeys`` holds the ``with`` section of each configured conformity monkey. If it is empty, the defaults are used.
@@ -104,11 +108,11 @@ def check_manifests(
             # No remedy command: the fix belongs in the file, not in the cluster.
             findings[_key(finding)] = replace(finding, target=target, remedy="")
     unchecked = _not_among(checked.values(), find_unchecked_owners(manifests, namespace))
-    found = Findings(list(checked.values()), list(findings.values()), unchecked=unchecked, rules=rules)
+    found = ConformityFindings(list(checked.values()), list(findings.values()), unchecked=unchecked, rules=rules)
     return _set_aside_skipped(found, examined)
 
 
-def _set_aside_skipped(found: Findings, examined: set[str]) -> Findings:
+def _set_aside_skipped(found: ConformityFindings, examined: set[str]) -> ConformityFindings:
     """List the targets that no monkey ``examined`` as skipped. Only one with a finding still counts as checked."""
     counted = examined | {finding.target.id for finding in found.findings}
     checked = [target for target in found.checked if target.id in counted]

@@ -13,7 +13,7 @@ from simian_army.core.util.errors import Forbidden
 from simian_army.core.util.threads import Executor
 from simian_army.core.util.values import replace
 from simian_army.engine.evidence.pod_exits import Injection
-from simian_army.engine.evidence.pod_history import PodHistory, WorkloadHistory
+from simian_army.engine.evidence.pod_history import PodHistory, WorkloadPods
 
 MAX_PODS = 3
 """How many pods, and how many containers of each, are stored for one workload. Its pods usually fail alike."""
@@ -61,7 +61,7 @@ class Diagnosis(Struct):
 
 
 def find_problems(
-    history: WorkloadHistory,
+    history: WorkloadPods,
     injection: Injection,
     crashes: Collection[PodEvent],
     stopped: Container[str],

@@ -10,7 +10,7 @@ from simian_army.core.model.kubernetes.pods import CLOCK_SKEW, PodSource
 from simian_army.core.util.threads import Executor
 from simian_army.core.util.values import replace
 from simian_army.engine.evidence.diagnosis import TIME_LIMIT, Diagnosis
-from simian_army.engine.evidence.pod_history import PodHistory, WorkloadHistory
+from simian_army.engine.evidence.pod_history import PodHistory, WorkloadPods
 
 MAX_PODS = 10
 """How many pods of one workload have their Events read at a time. Each needs a request."""
@@ -19,7 +19,7 @@ MAX_PODS = 10
 def read_liveness_kills(
     executor: Executor,
     source: PodSource,
-    history: WorkloadHistory,
+    history: WorkloadPods,
     pods: Sequence[PodHistory],
     since: datetime,
 ) -> None:

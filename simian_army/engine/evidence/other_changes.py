@@ -9,7 +9,7 @@ from simian_army.core.evidence.fault_evidence import Release
 from simian_army.core.model.entities import Health, Target
 from simian_army.core.model.kubernetes.pods import template_of
 from simian_army.engine.evidence.pod_exits import Injection
-from simian_army.engine.evidence.pod_history import PodHistory, WorkloadHistory
+from simian_army.engine.evidence.pod_history import PodHistory, WorkloadPods
 
 REPLACED_WITHIN = timedelta(seconds=10)
 """How soon a rollout creates a pod after the old ones are gone. A pod that ended earlier left for another reason."""
@@ -25,7 +25,7 @@ Neither the DaemonSet's generation nor any timestamp shows whether its controlle
 
 
 def find_release(
-    history: WorkloadHistory,
+    history: WorkloadPods,
     injection: Injection,
     checked: Iterable[Target],
     removed_by_us: Container[str],
@@ -69,7 +69,7 @@ def find_release(
     return Release((min(changes) - IN_FLIGHT).timestamp() if changes else None)
 
 
-def find_scale_to_zero(history: WorkloadHistory, health: Health | None) -> float | None:
+def find_scale_to_zero(history: WorkloadPods, health: Health | None) -> float | None:
     """Return the Unix time from which a workload may have lost requests because it was scaled to zero, if it was."""
     left = [pod.leaving for pod in history.pods.values() if pod.leaving]
     if health is None or health.whole is None or health.wanted or not left:
@@ -77,7 +77,7 @@ def find_scale_to_zero(history: WorkloadHistory, health: Health | None) -> float
     return (max(left) - IN_FLIGHT).timestamp()
 
 
-def lacks_replacement(history: WorkloadHistory, removed: Sequence[PodHistory], injection: Injection) -> bool:
+def lacks_replacement(history: WorkloadPods, removed: Sequence[PodHistory], injection: Injection) -> bool:
     """Return True if fewer new pods have served than a fault removed."""
     arrived = 0
     for uid, pod in history.pods.items():
@@ -88,7 +88,7 @@ def lacks_replacement(history: WorkloadHistory, removed: Sequence[PodHistory], i
     return arrived < len(removed)
 
 
-def is_complete(history: WorkloadHistory, health: Health | None) -> bool:
+def is_complete(history: WorkloadPods, health: Health | None) -> bool:
     """Return True if the watched pods include all that are ready now, so the watch is not merely lagging."""
     serving = sum(pod.is_serving for pod in history.pods.values())
     return health is not None and health.whole is not None and serving >= health.ready

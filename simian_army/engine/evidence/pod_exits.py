@@ -13,7 +13,7 @@ from typing import Literal
 from simian_army.core.model.kubernetes.pod_problems import Termination
 from simian_army.core.model.kubernetes.pods import CLOCK_SKEW, ContainerState, PodState
 from simian_army.core.util.values import Value
-from simian_army.engine.evidence.pod_history import STABLE_AFTER, PodHistory, Restart, WorkloadHistory
+from simian_army.engine.evidence.pod_history import STABLE_AFTER, PodHistory, Restart, WorkloadPods
 
 LATE_LIST = timedelta(seconds=1)
 """A first list that follows the injection by less hides nothing, because a kubelet needs longer to report two exits."""
@@ -59,11 +59,11 @@ class Injection(Value):
         margin = 2 * CLOCK_SKEW if pod.group in self.listed else timedelta(0)
         return pod.latest.target.id not in self.checked and pod.created >= self.since - margin
 
-    def pods_of(self, history: WorkloadHistory) -> dict[str, PodHistory]:
+    def pods_of(self, history: WorkloadPods) -> dict[str, PodHistory]:
         """Return a workload's pods by UID, except those that had failed or begun to terminate before the injection."""
         return {uid: pod for uid, pod in history.pods.items() if not self._had_left(pod)}
 
-    def new_pods(self, history: WorkloadHistory) -> list[PodHistory]:
+    def new_pods(self, history: WorkloadPods) -> list[PodHistory]:
         """Return a workload's pods that are new since the injection."""
         return list(filter(self.precedes, history.pods.values()))
 

@@ -175,7 +175,7 @@ class PodHistory(Struct):
         return worst, terminations[worst]
 
 
-class WorkloadHistory(Struct):
+class WorkloadPods(Struct):
     """A ``PodListener`` that records the history of one workload's pods. Hold ``lock`` while reading it.
 
     - ``pods``: each pod's history, by UID.

@@ -16,7 +16,7 @@ from simian_army.core.model.entities import Health, Target
 from simian_army.core.model.kubernetes.pods import Excuse, PodChange, PodEvent
 from simian_army.core.util.values import Value, replace
 from simian_army.engine.evidence.pod_exits import Exit, Injection, find_exits, left_unseen, run_length
-from simian_army.engine.evidence.pod_history import PodHistory, WorkloadHistory
+from simian_army.engine.evidence.pod_history import PodHistory, WorkloadPods
 from simian_army.engine.evidence.pod_signs import Period, crash_after_start
 from simian_army.results.explain.pod_notes import describe_crash
 
@@ -99,7 +99,7 @@ class PodVerdict(Value):
 CRASH = Ruling(None)
 
 
-def judge_pods(group: str, history: WorkloadHistory, fault: Circumstances) -> PodVerdict:
+def judge_pods(group: str, history: WorkloadPods, fault: Circumstances) -> PodVerdict:
     """Return the verdict on the pods of a workload that a fault affects, or that calls one."""
     if _is_interrupted(group, history, fault) and not history.ready:
         return PodVerdict(doubts=[_describe_interruption(group)])
@@ -130,7 +130,7 @@ def judge_pods(group: str, history: WorkloadHistory, fault: Circumstances) -> Po
     return PodVerdict(restarts, list(dict.fromkeys(doubts)), _was_restarting(history, fault), excused)
 
 
-def find_unsettled(history: WorkloadHistory, fault: Circumstances) -> Iterator[PodHistory]:
+def find_unsettled(history: WorkloadPods, fault: Circumstances) -> Iterator[PodHistory]:
     """Yield the replacements that have served and have exited, and have yet to show that they stay up."""
     for pod in history.restarted.values():
         has_served = pod.has_served or any(restart.had_served for restart in pod.restarts)
@@ -144,7 +144,7 @@ def find_unsettled(history: WorkloadHistory, fault: Circumstances) -> Iterator[P
             yield pod
 
 
-def discount_restarting(health: Health, history: WorkloadHistory, fault: Circumstances) -> Health:
+def discount_restarting(health: Health, history: WorkloadPods, fault: Circumstances) -> Health:
     """Count a workload as recovered if it serves, and lacks only pods that were restarting before the fault."""
     unready = [pod for uid, pod in history.restarted.items() if not (uid in health.up or pod.leaving)]
     unready = [pod for pod in unready if not (pod.latest.is_ready or any(stop.covers(pod) for stop in fault.stops))]
@@ -163,7 +163,7 @@ def with_recovery(workload: WorkloadEvidence, recovery: Recovery) -> WorkloadEvi
     return replace(workload, recovery="not checked", unexplained_restart=doubts)
 
 
-def needs_events(pod: PodHistory, history: WorkloadHistory, fault: Circumstances) -> bool:
+def needs_events(pod: PodHistory, history: WorkloadPods, fault: Circumstances) -> bool:
     """Return True if a liveness kill in the pod's Events would change the ruling on one of its restarts."""
     rulings = (_apply_rules(ended, fault) for ended in find_exits(pod, fault.injection, history.pods.values()))
     return any(ruling.excuse is Excuse.NO_ERROR or ruling is _UNREAD_EVENTS for ruling in rulings)
@@ -325,7 +325,7 @@ def _summarise(rulings: Sequence[tuple[Exit, Ruling]]) -> list[tuple[Ruling, Pod
     return events
 
 
-def _is_interrupted(group: str, history: WorkloadHistory, fault: Circumstances) -> bool:
+def _is_interrupted(group: str, history: WorkloadPods, fault: Circumstances) -> bool:
     return history.is_interrupted or group in fault.unlisted
 
 
@@ -373,14 +373,14 @@ def _with_start(pod: PodHistory, events: Sequence[PodEvent], fault: Circumstance
     return [replace(event, count=count, is_caller=events[0].is_caller, excuse=Excuse.AT_START)]
 
 
-def _was_restarting(history: WorkloadHistory, fault: Circumstances) -> bool:
+def _was_restarting(history: WorkloadPods, fault: Circumstances) -> bool:
     recently = fault.now - JUST_RECOVERED
     staying = [pod for pod in history.pods.values() if not pod.leaving]
     unready = [pod for pod in staying if not (pod.latest.is_ready and pod.was_ready(recently))]
     return bool(unready) and all(_keeps_restarting(pod, history, fault) for pod in unready)
 
 
-def _keeps_restarting(pod: PodHistory, history: WorkloadHistory, fault: Circumstances) -> bool:
+def _keeps_restarting(pod: PodHistory, history: WorkloadPods, fault: Circumstances) -> bool:
     """Return True if only containers that were restarting before the fault can be why a pod is unready."""
     restarting = set[str]()
     for ended in find_exits(pod, fault.injection, history.pods.values()):

@@ -34,7 +34,7 @@ from simian_army.engine.evidence.diagnosis import TIME_LIMIT, Diagnosis
 from simian_army.engine.evidence.findings import Findings, Key, PodEvidence
 from simian_army.engine.evidence.liveness import read_liveness_kills
 from simian_army.engine.evidence.other_changes import STATUS_LAG, find_release, find_scale_to_zero, is_complete
-from simian_army.engine.evidence.pod_history import WorkloadHistory
+from simian_army.engine.evidence.pod_history import WorkloadPods
 from simian_army.engine.evidence.pod_rules import (
     Circumstances,
     PodVerdict,
@@ -103,7 +103,7 @@ class PodWatch(Struct):
     groups_health: GroupsHealth = lambda _platform, _groups: {}
     _faults: dict[Key, WatchedFault] = field(default_factory=dict)
     _finished: list[WatchedFault] = field(default_factory=list)  # kept while they overlap with a watched fault
-    _histories: dict[str, WorkloadHistory] = field(default_factory=dict)
+    _histories: dict[str, WorkloadPods] = field(default_factory=dict)
     _users: dict[str, set[Key]] = field(default_factory=dict)
     _unfollow: dict[int, Callable[[], None]] = field(default_factory=dict)
     _lock: threading.RLock = field(default_factory=threading.RLock)
@@ -425,7 +425,7 @@ class PodWatch(Struct):
 
     def forget(self, key: Key) -> None:
         """Stop watching the pods that a fault affects."""
-        unused = list[WorkloadHistory]()
+        unused = list[WorkloadPods]()
         with self._lock:
             watched = self._faults.pop(key, None)
             if watched is None:
@@ -598,7 +598,7 @@ class PodWatch(Struct):
                 if watched.finished:
                     return
                 is_new = group not in self._histories
-                history = self._histories.setdefault(group, WorkloadHistory(self.context.clock, self._lock))
+                history = self._histories.setdefault(group, WorkloadPods(self.context.clock, self._lock))
                 watched.histories[group] = history
                 self._users.setdefault(group, set()).add(watched.held.key)
             if is_new:
@@ -801,7 +801,7 @@ def _restarts(verdicts: Mapping[str, PodVerdict]) -> list[PodEvent]:
     return [event for verdict in verdicts.values() for event in verdict.restarts]
 
 
-def _sample(history: WorkloadHistory) -> list[Target]:
+def _sample(history: WorkloadPods) -> list[Target]:
     return [pod.latest.target for pod in islice(history.pods.values(), SAMPLE)]
 
 

@@ -15,7 +15,7 @@ from simian_army.core.evidence.service_outages import FindEmptyService, ServiceO
 from simian_army.core.model.kubernetes.pods import CLOCK_SKEW
 from simian_army.core.util.errors import PlatformError
 from simian_army.core.util.values import replace
-from simian_army.engine.evidence.pod_history import PodHistory, WorkloadHistory
+from simian_army.engine.evidence.pod_history import PodHistory, WorkloadPods
 from simian_army.engine.evidence.pod_rules import Circumstances
 
 LONGEST_BLIP = 3.0
@@ -37,7 +37,7 @@ class ServiceOutages(Struct):
         """True if a Service certainly had an outage."""
         return any(outage.service for outage in list(self.found.values()))
 
-    def may_be_due(self, group: str, history: WorkloadHistory) -> bool:
+    def may_be_due(self, group: str, history: WorkloadPods) -> bool:
         """Return True if a workload has lacked a ready pod for a while, and may need a read. This takes no lock."""
         if not history.ready or history.is_interrupted or (group in self.found and self.found[group].service):
             return False
@@ -46,7 +46,7 @@ class ServiceOutages(Struct):
         return not count and (now - since).total_seconds() > LONGEST_BLIP and now >= self._next_read.get(group, now)
 
     def confirm(
-        self, group: str, history: WorkloadHistory, since: datetime | None, allowance: float, find: FindEmptyService
+        self, group: str, history: WorkloadPods, since: datetime | None, allowance: float, find: FindEmptyService
     ) -> ServiceOutage | None:
         """Read a workload's Services once it has been ``unready_since`` for too long. Return a confirmed outage."""
         now = history.clock.now()
@@ -69,7 +69,7 @@ class ServiceOutages(Struct):
             self._next_read[group] = since + timedelta(seconds=service.tolerance)
         return None
 
-    def evidence(self, group: str, history: WorkloadHistory) -> ServiceOutage | None:
+    def evidence(self, group: str, history: WorkloadPods) -> ServiceOutage | None:
         """Return a workload's outage, with its whole length."""
         outage = self.found.get(group)
         if outage is None:
@@ -79,9 +79,7 @@ class ServiceOutages(Struct):
         return replace(outage, seconds=round(ended.timestamp() - outage.began, 1))
 
 
-def unready_since(
-    group: str, history: WorkloadHistory, fault: Circumstances, cut_off: Container[str]
-) -> datetime | None:
+def unready_since(group: str, history: WorkloadPods, fault: Circumstances, cut_off: Container[str]) -> datetime | None:
     """Return since when a workload has had no ready pod, although one was meant to remain; None if that is not so.
 
     ``cut_off`` has the UIDs of the pods that may turn unready, because the fault drops their packets.

@@ -33,7 +33,7 @@ from simian_army.engine.evidence.diagnosis import Diagnosis, find_problems
 from simian_army.engine.evidence.obstacles import ObstacleReports
 from simian_army.engine.evidence.other_changes import lacks_replacement
 from simian_army.engine.evidence.pod_exits import Injection
-from simian_army.engine.evidence.pod_history import PodHistory, WorkloadHistory
+from simian_army.engine.evidence.pod_history import PodHistory, WorkloadPods
 from simian_army.engine.evidence.pod_rules import PodVerdict, Stop
 from simian_army.engine.evidence.pod_signs import (
     Period,
@@ -97,7 +97,7 @@ class WatchedFault(Struct):
     bystanders: frozenset[str] = frozenset()
     drained: frozenset[str] | None = frozenset()
     callers: Callers | None = None
-    histories: dict[str, WorkloadHistory] = field(default_factory=dict)
+    histories: dict[str, WorkloadPods] = field(default_factory=dict)
     is_injected: bool = False
     is_taken_over: bool = False
     reading: threading.Lock = field(default_factory=threading.Lock)
@@ -142,7 +142,7 @@ class WatchedFault(Struct):
         return sum(history.restarts for history in list(self.histories.values()))
 
     @property
-    def involved(self) -> dict[str, WorkloadHistory]:
+    def involved(self) -> dict[str, WorkloadPods]:
         """The histories of the affected workloads and of their callers."""
         callers = self.callers.groups if self.callers else ()
         return {

@@ -8,7 +8,7 @@ from typing import TYPE_CHECKING, cast
 from simian_army.agent.agent import LeaderTask
 from simian_army.app.build import App
 from simian_army.app.cluster import KUBERNETES
-from simian_army.app.workload_history import WorkloadHistory
+from simian_army.app.workload_history import WorkloadActivity
 from simian_army.features.summaries.publisher import SummaryPublisher
 
 if TYPE_CHECKING:
@@ -28,5 +28,5 @@ def summary_publisher(app: App) -> SummaryPublisher:
     """Build the task that publishes a summary in each namespace of the configured cluster."""
     kubernetes = cast("Kubernetes", app.platforms[KUBERNETES])
     monkeys = {name: monkey for name, monkey in app.monkeys_by_name.items() if monkey.platform.name == KUBERNETES}
-    history = WorkloadHistory(app.context)
+    history = WorkloadActivity(app.context)
     return SummaryPublisher(app, monkeys, kubernetes.summary_configmaps(), history, app.failures)

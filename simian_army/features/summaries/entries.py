@@ -17,11 +17,11 @@ from simian_army.results.fleet.namespace_summary import (
     MAX_FAULTS,
     MAX_INDIRECT_FAULTS,
     Consent,
-    Failure,
     PastFault,
     PendingFault,
     Plan,
     Screening,
+    SummaryFailure,
     WorkloadSummary,
 )
 from simian_army.results.fleet.workload_faults import WorkloadFault
@@ -94,8 +94,8 @@ def _past_fault(fault: WorkloadFault, namespace: str) -> PastFault:
     return _confined(replace(_codes_of(fault, PastFault), via=via, monkey=monkey), namespace)
 
 
-def _coded_failure(failure: WorkloadFailure) -> Failure:
-    coded = Failure(failure.at, failure.run, failure.fault, failure.is_open, failure.is_analysed)
+def _coded_failure(failure: WorkloadFailure) -> SummaryFailure:
+    coded = SummaryFailure(failure.at, failure.run, failure.fault, failure.is_open, failure.is_analysed)
     cause = failure.diagnosis
     if cause is None:
         return coded
@@ -110,7 +110,7 @@ def _explain_result(fault: PastFault) -> Explanation:
     return Explanation(sentence(code_text(fault.code)), sentence(cause), cause_code=fault.cause)
 
 
-def _worded_failure(workload: str, failure: Failure, faults: list[PastFault]) -> WorkloadFailure:
+def _worded_failure(workload: str, failure: SummaryFailure, faults: list[PastFault]) -> WorkloadFailure:
     code = next((fault.code for fault in faults if fault.run == failure.run and fault.result == "failed"), "")
     headline = f"under {failure.fault or 'a fault'}, {code_text(code) if code else 'the workload failed'}"
     text = CAUSE_TEXTS.get(failure.cause, "")

@@ -12,7 +12,7 @@ from msgspec import Struct, field
 from simian_army.agent.failure_watcher import FailureWatcher
 from simian_army.app.fleet import Fleet
 from simian_army.app.screening import MonkeyScreening, combine, screen_workloads
-from simian_army.app.workload_history import WorkloadHistory
+from simian_army.app.workload_history import WorkloadActivity
 from simian_army.app.workload_views import survey_halts, with_halts
 from simian_army.core.events.analyses import is_analysis
 from simian_army.core.events.event import Phase
@@ -60,7 +60,7 @@ class SummaryPublisher(Struct):
     fleet: Fleet
     monkeys: Mapping[str, ConfiguredMonkey]
     configmaps: SummaryConfigMaps
-    history: WorkloadHistory
+    history: WorkloadActivity
     watcher: FailureWatcher
     _screenings: dict[str, MonkeyScreening] = field(default_factory=dict)
     _searched: dict[str, float] = field(default_factory=dict)

@@ -27,7 +27,7 @@ MOST_EVIDENCE = 1e12
 """The cap on stored E-values (the statistical evidence of harm). JSON cannot represent an infinite value."""
 
 
-class History(Struct):
+class MetricHistory(Struct):
     """Collects the values of all metrics during a run, so that the report can plot them.
 
     ``affected``, ``unaffected`` and ``evidence`` are tables with a row per sample and a column per metric. Samples are

@@ -105,7 +105,7 @@ class PendingFault(Value):
         check_time(self.until)
 
 
-class Failure(Value, omit_defaults=True):
+class SummaryFailure(Value, omit_defaults=True):
     """A failure that is open or blocks its workload. ``cause`` and the fields after it are those of its cause."""
 
     at: _Time
@@ -123,7 +123,7 @@ class Failure(Value, omit_defaults=True):
         check_time(self.at)
 
 
-class Denial(Value):
+class SummaryDenial(Value):
     """A fault that a monkey selected, with a code for each guard that denied it."""
 
     at: _Time
@@ -178,7 +178,7 @@ class WorkloadSummary(Value, omit_defaults=True):
     kind: _Kind
     name: _Name
     screenings: tuple[Screening, ...] = ()
-    denial: Denial | None = None
+    denial: SummaryDenial | None = None
     faults: Annotated[tuple[PastFault, ...], Meta(max_length=MAX_FAULTS)] = ()
     omitted_faults: _Count = 0
     indirect_faults: Annotated[tuple[PastFault, ...], Meta(max_length=MAX_INDIRECT_FAULTS)] = ()
@@ -187,7 +187,7 @@ class WorkloadSummary(Value, omit_defaults=True):
     is_halted: bool = False
     blocked_by: tuple[_Word, ...] = ()
     pending: tuple[PendingFault, ...] = ()
-    failures: tuple[Failure, ...] = ()
+    failures: tuple[SummaryFailure, ...] = ()
     retest: RetestStatus | None = None
 
 
@@ -262,7 +262,7 @@ def _valid_workload(
         warn("omitted a workload from the summary", workload=name, why="its kind or name is invalid")
         return None
 
-    def valid_entries[Entry: (Screening, Consent, Plan, PendingFault, Failure, Denial, PastFault)](
+    def valid_entries[Entry: (Screening, Consent, Plan, PendingFault, SummaryFailure, SummaryDenial, PastFault)](
         entries: Sequence[Entry],
     ) -> tuple[Entry, ...]:
         return tuple(valid for entry in entries if (valid := _valid_entry(entry, name)))
@@ -282,7 +282,7 @@ def _valid_workload(
     )
 
 
-def _valid_entry[Entry: (Screening, Consent, Plan, PendingFault, Failure, Denial, PastFault)](
+def _valid_entry[Entry: (Screening, Consent, Plan, PendingFault, SummaryFailure, SummaryDenial, PastFault)](
     entry: Entry, workload: str
 ) -> Entry | None:
     """Return an entry with its invalid optional fields blanked, or None if a required field is invalid."""

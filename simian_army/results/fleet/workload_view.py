@@ -17,7 +17,7 @@ from simian_army.results.base.explanation import Advice
 from simian_army.results.base.phrases import describe_halt, short_names
 from simian_army.results.explain.retest_status import SPARED_STAGES, RetestStage, RetestStatus, retest_advice
 from simian_army.results.fleet import summary_codes as codes
-from simian_army.results.fleet.namespace_summary import Consent, Denial, PastFault, PendingFault, Plan, Role
+from simian_army.results.fleet.namespace_summary import Consent, PastFault, PendingFault, Plan, Role, SummaryDenial
 from simian_army.results.fleet.workload_faults import WorkloadFault
 from simian_army.results.runs.failures import WorkloadFailure
 
@@ -114,7 +114,7 @@ class FleetRecords(Value):
     """
 
     faults: Mapping[str, Sequence[WorkloadFault]] = {}
-    denials: Mapping[str, Denial] = {}
+    denials: Mapping[str, SummaryDenial] = {}
     failures: Sequence[WorkloadFailure] = ()
     retests: Mapping[str, RetestStatus] = {}
     attempts: Sequence[Attempt] = ()
@@ -143,7 +143,7 @@ class WorkloadView(Value):
     blocked_by: Sequence[str] = ()
     pending: Sequence[PendingFault] = ()
     faults: Sequence[WorkloadFault] = ()
-    denial: Denial | None = None
+    denial: SummaryDenial | None = None
     failures: Sequence[WorkloadFailure] = ()
     retest: RetestStatus | None = None
     unread: Sequence[str] = ()
@@ -261,11 +261,11 @@ def describe_target(target: str, role: Role) -> str:
     return f" on {target or 'a target in another namespace'}{_ROLES[role]}"
 
 
-def _supersedes(fault: WorkloadFault, denial: Denial) -> bool:
+def _supersedes(fault: WorkloadFault, denial: SummaryDenial) -> bool:
     return fault.run == denial.run or (denial.monkey in ("", fault.monkey) and fault.at > denial.at)
 
 
-def _is_lifted(denial: Denial, workload: str, records: FleetRecords, *, is_halted: bool) -> bool:
+def _is_lifted(denial: SummaryDenial, workload: str, records: FleetRecords, *, is_halted: bool) -> bool:
     """Return True if one of a denial's reasons has ended. The others, such as quorum, often followed from it."""
     failed = (attempt for attempt in records.attempts if attempt.stopped)
     retest = records.retests.get(workload)

@@ -13,10 +13,10 @@ from simian_army.core.util.values import replace
 from simian_army.features.summaries.texts import TEXTS
 from simian_army.results.explain.retest_status import RetestStage, RetestStatus
 from simian_army.results.fleet.namespace_summary import (
-    Denial,
     NamespaceSummary,
     PastFault,
     Screening,
+    SummaryDenial,
     WorkloadSummary,
     encode_summary,
 )
@@ -35,7 +35,7 @@ WEB = WorkloadSummary(
     kind="Deployment",
     name="web",
     screenings=(Screening("pods", "eligible"),),
-    denial=Denial(LAST_MONTH, "run0", "pods", ("quorum",)),
+    denial=SummaryDenial(LAST_MONTH, "run0", "pods", ("quorum",)),
     faults=(EVICTION, LATENCY),
 )
 SUMMARY = NamespaceSummary(1, "prod", (WEB,))

@@ -14,8 +14,8 @@ from simian_army.features.resilience.planning.package_manifests import MAX_BYTES
 from simian_army.features.resilience.planning.software import MYSQL, POSTGRESQL, REDIS
 from simian_army.features.resilience.registry import advice_of, all_checks
 from simian_army.features.resilience.replicas.local.addresses import Command
-from simian_army.features.resilience.replicas.local.planning import Choices, plan_tests
-from simian_army.features.resilience.replicas.local.service import Service
+from simian_army.features.resilience.replicas.local.planning import LocalChoices, plan_tests
+from simian_army.features.resilience.replicas.local.service import LocalService
 from simian_army.features.resilience.verdicts.advice import SEE_MANUAL
 from tests.features.resilience.objects import web
 from tests.features.resilience.scripted_app import App
@@ -116,8 +116,8 @@ def test_scheduled_test_ignores_the_agents_folder(tmp_path, monkeypatch):
 def test_local_test_searches_the_current_folder(tmp_path, monkeypatch):
     (tmp_path / "package.json").write_text(package_json("redis"))
     monkeypatch.chdir(tmp_path)
-    choices = Choices(TestOptions(), {}, ResilienceSettings(), {})
-    with plan_tests(Service(Command(["./shop"], {}), 8000), choices) as planned:
+    choices = LocalChoices(TestOptions(), {}, ResilienceSettings(), {})
+    with plan_tests(LocalService(Command(["./shop"], {}), 8000), choices) as planned:
         assert planned.plan.libraries == {NODE_REDIS}
 
 

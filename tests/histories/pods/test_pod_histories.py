@@ -191,7 +191,7 @@ DISABLED = {
         like("delay", "broken watch", "scale-in", harm="crash"),
     ),
     "broken watch": (
-        (pod_history.WorkloadHistory, "interrupt", returning(None)),
+        (pod_history.WorkloadPods, "interrupt", returning(None)),
         like("delay", "broken watch", harm="crash"),
     ),
     "no ready pod": ((service_outages, "LONGEST_BLIP", 1000), like("evict", harm="all turn unready")),

@@ -11,7 +11,7 @@ import pytest
 from simian_army.core.model.entities import Target
 from simian_army.core.model.kubernetes.pods import Excuse
 from simian_army.engine.evidence.pod_exits import Injection
-from simian_army.engine.evidence.pod_history import WorkloadHistory
+from simian_army.engine.evidence.pod_history import WorkloadPods
 from simian_army.engine.evidence.pod_rules import Circumstances, judge_pods
 from simian_army.engine.evidence.pod_signs import Period
 from simian_army.platforms.kubernetes.pod_states import pod_state
@@ -87,7 +87,7 @@ def test_rules_count_a_real_kubelets_exits(name, expected):
     target = Target("kubernetes", "pod", name, name, "shop", WEB, created, {})
     states = [pod_state(target, pod) for pod in recorded(name)]
     first_ready = next(index for index, state in enumerate(states) if state.is_ready)
-    history = WorkloadHistory(SimpleNamespace(now=lambda: injected), threading.RLock())
+    history = WorkloadPods(SimpleNamespace(now=lambda: injected), threading.RLock())
     history.replace([states[first_ready]])
     for state in states[first_ready:]:
         history.update(state)

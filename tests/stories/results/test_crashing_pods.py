@@ -24,7 +24,7 @@ from simian_army.embedded.kube.controllers import pods as kubelet
 from simian_army.embedded.kube.request import Request
 from simian_army.engine import observe
 from simian_army.engine.evidence import pod_watch
-from simian_army.engine.evidence.pod_history import WorkloadHistory
+from simian_army.engine.evidence.pod_history import WorkloadPods
 from simian_army.features.gameday.cli.gameday import gameday
 from simian_army.monitoring.notifications.channel import Subscription
 from simian_army.platforms.kubernetes import pod_feeds
@@ -664,7 +664,7 @@ def test_many_workloads_share_one_watch(shop, monkeypatch):
     groups = [API, "shop/Deployment/web", "shop/Deployment/cart"]
     with shop.app() as app:
         feeds = app.fault_holder.sources.pods["kubernetes"]()
-        histories = [WorkloadHistory(shop.clock, threading.RLock()) for _ in groups]
+        histories = [WorkloadPods(shop.clock, threading.RLock()) for _ in groups]
         stops = list(map(feeds.follow, groups, histories, strict=False))
         until("the pods to be listed", lambda: all(history.ready for history in histories))
 
@@ -681,7 +681,7 @@ def test_workloads_that_are_followed_together_share_a_watch_from_the_start(shop,
     groups = [API, "shop/Deployment/web", "shop/Deployment/cart"]
     with shop.app() as app:
         feeds = app.fault_holder.sources.pods["kubernetes"]()
-        histories = {group: WorkloadHistory(shop.clock, threading.RLock()) for group in groups}
+        histories = {group: WorkloadPods(shop.clock, threading.RLock()) for group in groups}
         stops = [feeds.follow(group, history, among=groups) for group, history in histories.items()]
         until("the pods to be listed", lambda: all(history.ready for history in histories.values()))
 
@@ -698,8 +698,8 @@ def test_watch_ends_with_its_last_listener(shop, monkeypatch):
     monkeypatch.setattr(pod_feeds, "start_thread", lambda work: started.append(in_background(work)))
     with shop.app() as app:
         feeds = app.fault_holder.sources.pods["kubernetes"]()
-        first = WorkloadHistory(shop.clock, threading.RLock())
-        last = WorkloadHistory(shop.clock, threading.RLock())
+        first = WorkloadPods(shop.clock, threading.RLock())
+        last = WorkloadPods(shop.clock, threading.RLock())
         stop_first = feeds.follow(API, first)
         stop_last = feeds.follow(API, last)
         until("the pods to be listed", lambda: last.ready)

@@ -13,7 +13,7 @@ MAX_ROUTES = 6
 MAX_PLOTS = 48
 
 
-class Mark(Value, array_like=True):
+class PlotMark(Value, array_like=True):
     """An event in a plot, ``at`` seconds after the plot's origin.
 
     - In a start: ``start``, ``ready``.
@@ -59,7 +59,7 @@ class Plot(Value, omit_defaults=True):
     begin: float
     step: float
     lanes: tuple[RouteCounts, ...]
-    marks: tuple[Mark, ...]
+    marks: tuple[PlotMark, ...]
     test: str = ""
     fixed: tuple[str, ...] = ()
 

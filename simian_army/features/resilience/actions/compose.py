@@ -20,10 +20,10 @@ from simian_army.features.resilience.replicas.compose.images import (
     prepare_sidecar_image,
     service_image,
 )
-from simian_army.features.resilience.replicas.compose.planning import Choices, ComposePlan, plan_tests
+from simian_army.features.resilience.replicas.compose.planning import ComposeChoices, ComposePlan, plan_tests
 from simian_army.features.resilience.replicas.compose.project import load_project
 from simian_army.features.resilience.replicas.compose.replica import Containers
-from simian_army.features.resilience.replicas.compose.service import Service, check_supported
+from simian_army.features.resilience.replicas.compose.service import ComposeService, check_supported
 from simian_army.features.resilience.replicas.local.planning import plan_endpoint
 from simian_army.features.resilience.replicas.local.replica import Host
 from simian_army.features.resilience.subject import Subject
@@ -61,13 +61,13 @@ def plan_compose(options: TestOptions, docker: Docker, host: Host) -> ComposePla
     service = _find_service(options, docker, host)
     port = 0 if options.job else service.find_port(options.port)
     endpoint = plan_endpoint(port, options.routes.requests, options.liveness, options.readiness)
-    planned = plan_tests(service, Choices(options, endpoint, settings, exempt), docker)
+    planned = plan_tests(service, ComposeChoices(options, endpoint, settings, exempt), docker)
     if not options.dry_run:
         prepare_sidecar_image(docker, settings.image, host)
     return planned
 
 
-def _find_service(options: TestOptions, docker: Docker, host: Host) -> Service:
+def _find_service(options: TestOptions, docker: Docker, host: Host) -> ComposeService:
     name = options.compose
     check_engine(docker, options.remote_engine)
     project = load_project(docker, name)
@@ -75,4 +75,4 @@ def _find_service(options: TestOptions, docker: Docker, host: Host) -> Service:
     inventory = read_inventory(docker, project.name)
     if not options.dry_run:
         prepare_service_image(docker, project, name, host, rebuild=options.build)
-    return Service(name, project, service_image(docker, project, name), inventory)
+    return ComposeService(name, project, service_image(docker, project, name), inventory)

@@ -29,11 +29,11 @@ from simian_army.features.resilience.replicas.local.addresses import LOOPBACK, A
 from simian_army.features.resilience.replicas.local.env_files import read_env_files
 from simian_army.features.resilience.replicas.local.launchers import DOCKER_WARNING, is_docker
 from simian_army.features.resilience.replicas.local.mistakes import peers_of
-from simian_army.features.resilience.replicas.local.planning import Choices, plan_tests
+from simian_army.features.resilience.replicas.local.planning import LocalChoices, plan_tests
 from simian_army.features.resilience.replicas.local.process import raise_file_limit
 from simian_army.features.resilience.replicas.local.processes import ProcessFactory
 from simian_army.features.resilience.replicas.local.replica import Host
-from simian_army.features.resilience.replicas.local.service import Service
+from simian_army.features.resilience.replicas.local.service import LocalService
 from simian_army.features.resilience.subject import Subject
 
 
@@ -47,7 +47,7 @@ def prepare_process(options: TestOptions, host: Host) -> Iterator[Subject]:
     service = _service(options)
     settings = read_settings(options)
     exempt = read_exemptions(options, settings, KIND, service.name, host.clock.now().date())
-    choices = Choices(options, _needs(options, service), settings, exempt)
+    choices = LocalChoices(options, _needs(options, service), settings, exempt)
     listeners = ports.find_listeners()
     if service.port in listeners or ports.is_in_use(service.port):  # a port that the firewall forwards has no listener
         raise UsageError(f"{ports.describe_conflict(service.port, listeners)}; stop it, or change --port")
@@ -85,7 +85,7 @@ def describe_connections(
         )
 
 
-def _service(options: TestOptions) -> Service:
+def _service(options: TestOptions) -> LocalService:
     """Return the service to test.
 
     Raises:
@@ -100,7 +100,7 @@ def _service(options: TestOptions) -> Service:
     marker = {} if options.job else {TEST_VARIABLE: "1"}  # a worker would switch its consumer off
     command = Command(options.command, {**os.environ, **marker}, loaded)
     stop_signal = _signal(options.stop_signal)
-    return Service(command, port, options.routes.requests, options.header, liveness, readiness, stop_signal)
+    return LocalService(command, port, options.routes.requests, options.header, liveness, readiness, stop_signal)
 
 
 def _port(options: TestOptions) -> int:
@@ -116,7 +116,7 @@ def _port(options: TestOptions) -> int:
     return port
 
 
-def _needs(options: TestOptions, service: Service) -> Mapping[Address, Need]:
+def _needs(options: TestOptions, service: LocalService) -> Mapping[Address, Need]:
     """Return each dependency with what the user has declared. A host alone refers to an earlier dependency."""
     needs: dict[Address, Need] = {}
     for need, text in ((need, text) for need, texts in options.dependencies.items() for text in texts or ()):

@@ -117,7 +117,7 @@ class Selection:
     ] = False
 
 
-class Results:
+class ResultOptions:
     """Settings and results."""
 
     config: ConfigFile = DEFAULT_CONFIG
@@ -197,7 +197,7 @@ class Worker:
     ] = None
 
 
-class Process:
+class ProcessOptions:
     """For a local process."""
 
     stop_signal: Annotated[
@@ -227,7 +227,7 @@ class Compose:
     ] = ""
 
 
-class Containers:
+class ContainerOptions:
     """For a Compose service or a workload."""
 
     image: Annotated[
@@ -302,11 +302,11 @@ class Cluster:
 
 GROUPS: dict[type, tuple[Place, ...]] = {
     Selection: tuple(Place),
-    Results: tuple(Place),
+    ResultOptions: tuple(Place),
     Local: (Place.PROCESS, Place.COMPOSE),
     Worker: (Place.PROCESS, Place.COMPOSE),
-    Process: (Place.PROCESS,),
+    ProcessOptions: (Place.PROCESS,),
     Compose: (Place.COMPOSE,),
-    Containers: (Place.COMPOSE, Place.CLUSTER),
+    ContainerOptions: (Place.COMPOSE, Place.CLUSTER),
     Cluster: (Place.CLUSTER,),
 }

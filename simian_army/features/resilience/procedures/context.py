@@ -21,7 +21,7 @@ from simian_army.features.resilience.planning.jobs import Job, JobTiming
 from simian_army.features.resilience.planning.languages import infer_language
 from simian_army.features.resilience.planning.plan import Dependency, Plan
 from simian_army.features.resilience.procedures.rejections import rejection_remedy
-from simian_army.features.resilience.procedures.session import Session, is_rejection
+from simian_army.features.resilience.procedures.session import LoginSession, is_rejection
 from simian_army.features.resilience.procedures.writes import WriteBudget
 from simian_army.features.resilience.replica import NotTested, Replica, Replicas, Setup
 
@@ -117,7 +117,7 @@ class ExperimentContext(Struct):
     job_timing: JobTiming | None = None
     interrupted_job: Job | None = None
     writes: WriteBudget = field(default_factory=WriteBudget)
-    session: Session = field(default_factory=Session)
+    session: LoginSession = field(default_factory=LoginSession)
     show_wait: Callable[[str, float], None] = lambda _subject, _seconds: None
     _latest: Replica | None = None
     _setup: Setup = Setup(Step())

@@ -46,7 +46,7 @@ class SessionUse(Value):
         return any(_rejected_for(route, requests) >= LASTING for route in self.routes)
 
 
-class Session(Struct):
+class LoginSession(Struct):
     """The credentials of one ``ExperimentContext``.
 
     - ``headers``: the result of the last login; empty without one.

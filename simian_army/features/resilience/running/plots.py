@@ -9,7 +9,7 @@ import math
 from collections import defaultdict
 from collections.abc import Iterator, Mapping, Sequence
 
-from simian_army.core.model.resilience.request_plots import MAX_BUCKETS, MAX_ROUTES, Mark, Plot, RouteCounts
+from simian_army.core.model.resilience.request_plots import MAX_BUCKETS, MAX_ROUTES, Plot, PlotMark, RouteCounts
 from simian_army.features.resilience.harness.messages import CONNECT, TIMEOUT, WAITING, Request
 from simian_army.features.resilience.judging import Observations
 from simian_army.features.resilience.observations.outage import ColdStart, Outage
@@ -133,7 +133,7 @@ def _plot(stage: str, routes: Sequence[Route], requests: Sequence[Request], mark
     edges = [origin + begin + step * number for number in range(bucket_count)]
 
     counts = _count_routes(routes, shown, edges, step)
-    relative_marks = [Mark(kind, round(time - origin, 2)) for kind, time in times.items()]
+    relative_marks = [PlotMark(kind, round(time - origin, 2)) for kind, time in times.items()]
     relative_marks.sort(key=lambda mark: mark.at)
     return Plot(stage, round(begin, 2), step, _most_troubled(counts), tuple(relative_marks))
 

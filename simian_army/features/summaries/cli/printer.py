@@ -18,9 +18,9 @@ from simian_army.results.base.result import qualified
 from simian_army.results.fleet.namespace_summary import (
     MAX_FAULTS,
     MAX_INDIRECT_FAULTS,
-    Denial,
     PastFault,
     Screening,
+    SummaryDenial,
     WorkloadSummary,
 )
 from simian_army.results.fleet.summary_codes import ELIGIBLE, OPTED_IN
@@ -129,7 +129,7 @@ class SummaryPrinter(Value):
         if workload.faults:
             output.remedy(self.cluster.plugin("audit", "--target", view.workload), "To see its recent faults", 0)
 
-    def _print_denial(self, denial: Denial) -> None:
+    def _print_denial(self, denial: SummaryDenial) -> None:
         monkey = f" of monkey {denial.monkey}" if denial.monkey else ""
         output.say(f"Latest denial: run {denial.run}{monkey}, {self._when(denial.at)}")
         for code in denial.codes:
@@ -190,7 +190,7 @@ def _code_json(code: str) -> dict[str, str]:
     return {"code": code, "reason": code_text(code)}
 
 
-def _denial_json(denial: Denial) -> dict[str, Any]:
+def _denial_json(denial: SummaryDenial) -> dict[str, Any]:
     reasons = [_code_json(code) for code in denial.codes]
     return {"at": denial.at.isoformat(), "run": denial.run, "monkey": denial.monkey or None, "reasons": reasons}
 

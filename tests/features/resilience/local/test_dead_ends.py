@@ -13,7 +13,7 @@ from simian_army.features.resilience.harness.prober import Prober
 from simian_army.features.resilience.planning.discovery import Peer
 from simian_army.features.resilience.planning.plan import UNKNOWN_PORT
 from simian_army.features.resilience.replica import NotTested
-from simian_army.features.resilience.replicas.local.sockets import Socket, Sockets
+from simian_army.features.resilience.replicas.local.sockets import ProcessSocket, Sockets
 from simian_army.features.resilience.replicas.local.watcher import Watcher
 from tests.capabilities import needs_process_table
 
@@ -77,7 +77,7 @@ def test_an_overridden_variable_is_named_without_its_value(start):
     assert "REDIS_URL" in hints[0]
     assert "hunter2" not in hints[0]
 
-    watcher.sockets = Sockets(outgoing=[Socket(None, REDIS)])
+    watcher.sockets = Sockets(outgoing=[ProcessSocket(None, REDIS)])
     with pytest.raises(NotTested, match="REDIS_URL"):
         watcher.check_proxy()
 

@@ -17,7 +17,7 @@ from simian_army.features.resilience.replica import NotTested
 from simian_army.features.resilience.replicas.local.addresses import Address, Command, redirect
 from simian_army.features.resilience.replicas.local.launchers import direct_test, is_docker
 from simian_army.features.resilience.replicas.local.ports import with_port
-from simian_army.features.resilience.replicas.local.sockets import Socket, Sockets
+from simian_army.features.resilience.replicas.local.sockets import ProcessSocket, Sockets
 from simian_army.features.resilience.replicas.local.watcher import Watcher
 
 ORDERS = Route(0, "/orders", usual_latency=2)
@@ -71,7 +71,7 @@ def test_a_constant_rejection_has_a_remedy(status, remedy):
 
 def test_another_port_is_only_a_hint():
     hints = []
-    watcher = Watcher(hints.append, sockets=Sockets([Socket(None, Peer("::", 3000))]))
+    watcher = Watcher(hints.append, sockets=Sockets([ProcessSocket(None, Peer("::", 3000))]))
     watcher.check_start(Prober(8000, {}), started=0, now=2)
     assert not hints
     watcher.check_start(Prober(8000, {}), started=0, now=12)

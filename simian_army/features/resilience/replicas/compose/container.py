@@ -10,8 +10,8 @@ from simian_army.core.util.text import one_line
 from simian_army.core.util.threads import in_background
 from simian_army.features.resilience.replicas.compose.docker import Docker, DockerError
 from simian_army.features.resilience.replicas.compose.engine import State, read_state
-from simian_army.features.resilience.replicas.compose.sandbox import Stream
-from simian_army.features.resilience.replicas.compose.service import Service
+from simian_army.features.resilience.replicas.compose.sandbox import CommandStream
+from simian_army.features.resilience.replicas.compose.service import ComposeService
 
 _LAST_LINES = 15
 _LONGEST_LINE = 300
@@ -22,7 +22,7 @@ _HEALTH_LIMIT = 30.0
 class WatchedContainer:
     """A container whose output is appended to ``log``. Its methods raise ``DockerError`` if the engine fails."""
 
-    def __init__(self, docker: Docker, name: str, service: Service, log: Path) -> None:
+    def __init__(self, docker: Docker, name: str, service: ComposeService, log: Path) -> None:
         self._docker = docker
         self._name = name
         self._service = service
@@ -30,8 +30,8 @@ class WatchedContainer:
         self._lines = deque[bytes](maxlen=_LAST_LINES)
         self._health: Future[bool] | None = None
         self.started = read_state(docker, name).started_at.timestamp()
-        self._output = Stream(docker.follow("logs", "--follow", name), self._record)
-        self._waiting = Stream(docker.follow("wait", name), lambda _: None)
+        self._output = CommandStream(docker.follow("logs", "--follow", name), self._record)
+        self._waiting = CommandStream(docker.follow("wait", name), lambda _: None)
 
     @property
     def has_exited(self) -> bool:

@@ -19,7 +19,7 @@ from simian_army.features.resilience.replicas.compose.neighbours import (
     find_neighbours,
     find_references,
 )
-from simian_army.features.resilience.replicas.compose.service import Service
+from simian_army.features.resilience.replicas.compose.service import ComposeService
 from simian_army.features.resilience.replicas.local.addresses import LOOPBACK, Address, Command, redirect
 
 PROXY = "127.0.1.1"
@@ -31,7 +31,7 @@ _FIRST_SPARE_PORT = 28_000
 """This is below the ephemeral ports, and no common server's default."""
 
 
-class Redirect(Value):
+class ComposeRedirect(Value):
     """A dependency, with the entries of /etc/hosts and the forwarding rules that put the proxy in front of it.
 
     ``command`` is set if it has to name another address, because the dependency's port or host is shared.
@@ -46,12 +46,12 @@ class Redirect(Value):
 class Dependencies(Value):
     """The ``redirects`` by the dependency's name, and ``notes`` about the services that were left out."""
 
-    redirects: Mapping[str, Redirect]
+    redirects: Mapping[str, ComposeRedirect]
     notes: Sequence[str]
 
 
 def plan_dependencies(
-    service: Service, port: int, typed: Mapping[Need, Sequence[str]], schemes: Mapping[str, str], docker: Docker
+    service: ComposeService, port: int, typed: Mapping[Need, Sequence[str]], schemes: Mapping[str, str], docker: Docker
 ) -> Dependencies:
     """Return the ``typed`` dependencies, and the services in ``depends_on``, the environment and the arguments.
 
@@ -86,7 +86,10 @@ def plan_dependencies(
 
 
 def _parse_named(
-    service: Service, neighbours: Collection[Neighbour], typed: Mapping[Need, Sequence[str]], schemes: Mapping[str, str]
+    service: ComposeService,
+    neighbours: Collection[Neighbour],
+    typed: Mapping[Need, Sequence[str]],
+    schemes: Mapping[str, str],
 ) -> dict[str, Dependency]:
     """Return the dependencies that options name. One outside the project is named with its port."""
     named: dict[str, Dependency] = {}
@@ -101,7 +104,7 @@ def _parse_named(
 
 
 def _resolve(
-    service: Service, neighbours: Collection[Neighbour], text: str, earlier: Collection[str]
+    service: ComposeService, neighbours: Collection[Neighbour], text: str, earlier: Collection[str]
 ) -> tuple[str, int]:
     """Return the name and the port, or 0, of the dependency that the user means."""
     host, _, digits = text.partition(":")
@@ -145,7 +148,7 @@ def _runs_once(neighbour: Neighbour) -> bool:
     return neighbour.has_completed or bool(neighbour.requirement and neighbour.requirement.is_completion)
 
 
-def _why_left_out(service: Service, neighbour: Neighbour, docker: Docker) -> str:
+def _why_left_out(service: ComposeService, neighbour: Neighbour, docker: Docker) -> str:
     if _runs_once(neighbour):
         return "it runs only once"
     if not neighbour.is_running:
@@ -159,14 +162,14 @@ def _why_left_out(service: Service, neighbour: Neighbour, docker: Docker) -> str
     return ""
 
 
-def _source(service: Service, neighbour: Neighbour) -> Source:
+def _source(service: ComposeService, neighbour: Neighbour) -> Source:
     if neighbour.requirement:
         return Source("compose", "depends_on")
     place = neighbour.references[0].place
     return Source("environment", place) if place in service.command.environment else Source("argument", service.name)
 
 
-def _shares_host(service: Service, outside: Dependency, named: Mapping[str, Dependency]) -> bool:
+def _shares_host(service: ComposeService, outside: Dependency, named: Mapping[str, Dependency]) -> bool:
     """Return whether the service uses another server on the same host, as is common with host.docker.internal."""
     host = outside.name.partition(":")[0]
     ports = {port for name, each in named.items() if name.startswith(f"{host}:") for port in each.ports}
@@ -174,7 +177,7 @@ def _shares_host(service: Service, outside: Dependency, named: Mapping[str, Depe
     return len(ports) > 1 and ports != WEB_PORTS
 
 
-def _redirect_address(service: Service, outside: Dependency, taken: set[int]) -> Redirect:
+def _redirect_address(service: ComposeService, outside: Dependency, taken: set[int]) -> ComposeRedirect:
     """Replace one address in the service's settings, so that the host's other servers keep working."""
     address = Address(outside.name.partition(":")[0], outside.ports[0])
     proxy = Address(PROXY, next(_spare_ports(taken)))
@@ -182,11 +185,13 @@ def _redirect_address(service: Service, outside: Dependency, taken: set[int]) ->
     outside = replace(outside, ports=(address.port,), scheme=outside.scheme or found.scheme)
     if not found.places or found.loses_tls_name:
         problem = f"the other servers on {address.host} would fail with it; give it its own host name in extra_hosts"
-        return Redirect(replace(outside, problem=problem))
-    return Redirect(outside, forwards=[Forward(*proxy, *address)], command=found.command)
+        return ComposeRedirect(replace(outside, problem=problem))
+    return ComposeRedirect(outside, forwards=[Forward(*proxy, *address)], command=found.command)
 
 
-def redirect_name(service: Service, dependency: Dependency, neighbour: Neighbour | None, taken: set[int]) -> Redirect:
+def redirect_name(
+    service: ComposeService, dependency: Dependency, neighbour: Neighbour | None, taken: set[int]
+) -> ComposeRedirect:
     """Proxy every known port, since the name is redirected as a whole. ``taken`` has the service's own ports."""
     host = dependency.name.partition(":")[0]
     names = neighbour.names if neighbour else [host]
@@ -198,7 +203,7 @@ def redirect_name(service: Service, dependency: Dependency, neighbour: Neighbour
     scheme = dependency.scheme or next((each.scheme for each in references if each.scheme), "")
     dependency = replace(dependency, ports=tuple(sorted(used)), addresses=addresses, backends=addresses, scheme=scheme)
     if not used:
-        return Redirect(replace(dependency, problem=f"its port is unknown; add --dependency {host}:PORT"))
+        return ComposeRedirect(replace(dependency, problem=f"its port is unknown; add --dependency {host}:PORT"))
 
     upstreams = [(_UPSTREAM, address) for name, address in service.definition.hosts if name == host]
     upstream = _UPSTREAM if upstreams else f"{host}."  # with the dot, a lookup skips our entry in /etc/hosts
@@ -210,9 +215,9 @@ def redirect_name(service: Service, dependency: Dependency, neighbour: Neighbour
                 f"the proxy cannot use port {port}, because {service.name} listens on it too; pass {host}:{port} to "
                 "the service in a variable or an argument, so that the test can substitute another port"
             )
-            return Redirect(replace(dependency, problem=problem))
+            return ComposeRedirect(replace(dependency, problem=problem))
         forwards.append(Forward(PROXY, spare, upstream, port))
-    return Redirect(dependency, [*((name, PROXY) for name in names), *upstreams], forwards, command)
+    return ComposeRedirect(dependency, [*((name, PROXY) for name in names), *upstreams], forwards, command)
 
 
 def _spare_ports(taken: Collection[int]) -> Iterator[int]:

@@ -10,17 +10,17 @@ from simian_army.core.model.resilience.discovery import Source
 from simian_army.core.model.resilience.model import ResilienceReport
 from simian_army.features.resilience.planning.discovery import Findings, Peer
 from simian_army.features.resilience.planning.plan import Dependency
-from simian_army.features.resilience.replicas.compose.dependencies import Redirect, redirect_name
+from simian_army.features.resilience.replicas.compose.dependencies import ComposeRedirect, redirect_name
 from simian_army.features.resilience.replicas.compose.neighbours import Neighbour, find_neighbours
-from simian_army.features.resilience.replicas.compose.service import Service
+from simian_army.features.resilience.replicas.compose.service import ComposeService
 
 
 class ComposeDiscovery(Struct):
     """Implements ``Discovery`` for a service that is tested on ``port``, and adds each finding to ``redirects``."""
 
-    service: Service
+    service: ComposeService
     port: int
-    redirects: dict[str, Redirect]
+    redirects: dict[str, ComposeRedirect]
 
     @property
     def candidates(self) -> list[Neighbour]:

@@ -10,8 +10,8 @@ import msgspec
 from simian_army.core.model.entities import Json
 from simian_army.core.model.resilience.names import TEST_VARIABLE
 from simian_army.core.util.values import Value
-from simian_army.features.resilience.replicas.compose.dependencies import Redirect
-from simian_army.features.resilience.replicas.compose.service import Service
+from simian_army.features.resilience.replicas.compose.dependencies import ComposeRedirect
+from simian_army.features.resilience.replicas.compose.service import ComposeService
 from simian_army.features.resilience.replicas.harness_command import COMPOSE_MODULES, harness_command
 from simian_army.features.resilience.replicas.local.addresses import LOOPBACK
 
@@ -32,7 +32,7 @@ class Documents(Value):
     ``login_port`` is the container's port that a login command needs to reach, or 0.
     """
 
-    service: Service
+    service: ComposeService
     project: str
     is_worker: bool = False
     login_port: int = 0
@@ -47,7 +47,7 @@ class Documents(Value):
         """The name of the test container."""
         return f"{self.project}-app"
 
-    def sidecar(self, image: str, redirect: Redirect | None) -> bytes:
+    def sidecar(self, image: str, redirect: ComposeRedirect | None) -> bytes:
         """Return the sidecar's file. It joins the service's networks without its aliases and fixed addresses."""
         networks = self._resources("networks", self.service.definition.networks, self.service.inventory.networks)
         settings = {
@@ -68,7 +68,7 @@ class Documents(Value):
             settings["ports"] = [f"{LOOPBACK}::{self.login_port}"]  # the engine chooses a free port
         return self._encode(self.sidecar_name, settings, networks=networks)
 
-    def container(self, redirect: Redirect | None) -> bytes:
+    def container(self, redirect: ComposeRedirect | None) -> bytes:
         """Return the test container's file."""
         service = self.service
         dropped = (*_FOR_SIDECAR, *_NETWORK_SETTINGS, *_PROJECT_SETTINGS)
@@ -101,7 +101,7 @@ class Documents(Value):
         settings: Json = self.service.project.document["services"][self.service.name]
         return settings
 
-    def _hosts(self, redirect: Redirect | None) -> list[tuple[str, str]]:
+    def _hosts(self, redirect: ComposeRedirect | None) -> list[tuple[str, str]]:
         service = self.service
         links = service.definition.link_aliases
         own_names = (name for name in service.names_of(service.name) if name not in dict(service.definition.hosts))

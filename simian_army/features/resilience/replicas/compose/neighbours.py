@@ -8,8 +8,8 @@ from typing import NamedTuple
 
 from simian_army.core.util.values import Value
 from simian_army.features.resilience.replicas.compose.engine import Container
-from simian_army.features.resilience.replicas.compose.project import Definition, Requirement, tcp_ports
-from simian_army.features.resilience.replicas.compose.service import Service
+from simian_army.features.resilience.replicas.compose.project import Requirement, ServiceDefinition, tcp_ports
+from simian_army.features.resilience.replicas.compose.service import ComposeService
 from simian_army.features.resilience.replicas.local.addresses import Address, Command, addresses_in, redirect
 
 WEB_PORTS = frozenset({80, 443})
@@ -29,7 +29,7 @@ class Neighbour(Value):
     """Another service, with the host ``names`` that lead to it, and its entry in ``depends_on``, if any."""
 
     name: str
-    definition: Definition
+    definition: ServiceDefinition
     containers: Sequence[Container]
     names: Sequence[str]
     ports: frozenset[int]
@@ -57,7 +57,7 @@ class Neighbour(Value):
         return not (self.references or own.declared_ports or own.healthcheck.test or runs_a_server_image)
 
 
-def find_neighbours(service: Service) -> Iterator[Neighbour]:
+def find_neighbours(service: ComposeService) -> Iterator[Neighbour]:
     """Yield the other services of the active profiles."""
     for name, definition in service.project.services.items():
         if name == service.name:

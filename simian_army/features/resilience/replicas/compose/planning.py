@@ -17,11 +17,11 @@ from simian_army.features.resilience.planning.languages import infer_language
 from simian_army.features.resilience.planning.options import TestOptions
 from simian_army.features.resilience.planning.package_manifests import find_libraries
 from simian_army.features.resilience.planning.plan import Endpoint, Plan, Remedies
-from simian_army.features.resilience.replicas.compose.dependencies import Redirect, plan_dependencies
+from simian_army.features.resilience.replicas.compose.dependencies import ComposeRedirect, plan_dependencies
 from simian_army.features.resilience.replicas.compose.discovery import ComposeDiscovery
 from simian_army.features.resilience.replicas.compose.docker import Docker
 from simian_army.features.resilience.replicas.compose.documents import Documents
-from simian_army.features.resilience.replicas.compose.service import Service
+from simian_army.features.resilience.replicas.compose.service import ComposeService
 from simian_army.features.resilience.replicas.local.planning import DRAIN, empty_report, unobservable_checks
 
 REMEDIES = Remedies(
@@ -31,7 +31,7 @@ REMEDIES = Remedies(
 )
 
 
-class Choices(Value):
+class ComposeChoices(Value):
     """The ``options``, and what follows from them. ``exempt`` describes the exemptions, keyed by weakness ID."""
 
     options: TestOptions
@@ -43,14 +43,14 @@ class Choices(Value):
 class ComposePlan(Value):
     """The tests of a Compose service, and the redirection of each dependency. ``report`` has no results yet."""
 
-    service: Service
+    service: ComposeService
     plan: Plan
     probing: Probing
     discovery: ComposeDiscovery
     report: ResilienceReport
 
     @property
-    def redirects(self) -> Mapping[str, Redirect]:
+    def redirects(self) -> Mapping[str, ComposeRedirect]:
         """The redirections by the dependency's name, including those that the run has discovered."""
         return self.discovery.redirects
 
@@ -70,7 +70,7 @@ class ComposePlan(Value):
         return Documents(self.service, project, is_worker=not port, login_port=port if self.plan.options.login else 0)
 
 
-def plan_tests(service: Service, choices: Choices, docker: Docker) -> ComposePlan:
+def plan_tests(service: ComposeService, choices: ComposeChoices, docker: Docker) -> ComposePlan:
     """Plan the tests without starting anything.
 
     Raises:
@@ -111,7 +111,7 @@ def plan_tests(service: Service, choices: Choices, docker: Docker) -> ComposePla
     return ComposePlan(service, plan, probing, discovery, empty_report(COMPOSE_KIND, service.name, plan, notes))
 
 
-def _check_no_conflict(service: Service, docker: Docker, *, is_worker: bool) -> None:
+def _check_no_conflict(service: ComposeService, docker: Docker, *, is_worker: bool) -> None:
     if not any(each.is_active for each in service.inventory.containers_of(service.name)):
         return
     remedy = f"run `{docker.compose_command('stop', service.name)}` first"
@@ -121,11 +121,11 @@ def _check_no_conflict(service: Service, docker: Docker, *, is_worker: bool) -> 
         raise UsageError(f"{service.name} is running, and the test container would also write to {mounts}; {remedy}")
 
 
-def _describe_mounts(service: Service) -> str:
+def _describe_mounts(service: ComposeService) -> str:
     return printable(join_first(service.definition.writable_mounts, 3))
 
 
-def _warnings(service: Service, *, is_worker: bool) -> Iterator[str]:
+def _warnings(service: ComposeService, *, is_worker: bool) -> Iterator[str]:
     yield OpeningNote(
         f"The test container uses the real data of the project {service.project.name}: its volumes and services."
     )

@@ -62,7 +62,7 @@ class HealthcheckSettings(Value):
     disable: bool = False
 
 
-class Definition(Value):
+class ServiceDefinition(Value):
     """The settings of a service that planning needs, under their names in the Compose specification."""
 
     image: str = ""
@@ -158,7 +158,7 @@ class Project(Value):
 
     name: str
     document: Json
-    services: Mapping[str, Definition] = {}
+    services: Mapping[str, ServiceDefinition] = {}
     networks: Mapping[str, Resource] = {}
     separator: str = "-"
 

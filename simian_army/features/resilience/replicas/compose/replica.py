@@ -32,7 +32,7 @@ from simian_army.features.resilience.replicas.compose.container import WatchedCo
 from simian_army.features.resilience.replicas.compose.docker import Docker, DockerError
 from simian_army.features.resilience.replicas.compose.documents import Documents
 from simian_army.features.resilience.replicas.compose.planning import ComposePlan
-from simian_army.features.resilience.replicas.compose.sandbox import Sandbox, Stream
+from simian_army.features.resilience.replicas.compose.sandbox import CommandStream, Sandbox
 from simian_army.features.resilience.replicas.harness_spec import harness_spec
 from simian_army.features.resilience.replicas.local.login_command import run_login
 from simian_army.features.resilience.replicas.local.replica import CLEANUP_GRACE, Host
@@ -68,7 +68,7 @@ class RunningContainer(Replica):
         )
         self._lines = deque[bytes]()
         self._health = Health()
-        self._sidecar: Stream | None = None
+        self._sidecar: CommandStream | None = None
         self._container: WatchedContainer | None = None
         self._restart: Restart | None = None
         self._is_stopping = self._has_seen_failure = self._is_slow = False
@@ -150,13 +150,15 @@ class RunningContainer(Replica):
             return Termination(grace, ended, (self._service.name,), began=began)
         return Termination(grace, ended, exit_code=state.exit_code, began=began)
 
-    def _start_sidecar(self) -> Stream:
+    def _start_sidecar(self) -> CommandStream:
         endpoint = self._plan.endpoint
         settings = self._plan.settings
         forwards = self._redirect.forwards if self._redirect else ()
         spec = harness_spec(endpoint, settings, f"localhost:{endpoint.port}", self._probing.headers, forwards)
         self._sandbox.start(self._documents.sidecar(settings.image, self._redirect))
-        self._sidecar = Stream(self._sandbox.docker.follow("attach", self._documents.sidecar_name), self._lines.append)
+        self._sidecar = CommandStream(
+            self._sandbox.docker.follow("attach", self._documents.sidecar_name), self._lines.append
+        )
         self._sidecar.send(encode(spec))
         self._sidecar.send(json.dumps(self._probing))
         self._write_step(self._setup.step)

@@ -56,7 +56,7 @@ class Sandbox:
         return False
 
 
-class Stream:
+class CommandStream:
     """Exchanges lines with a command from ``Docker.follow``. Threads do the I/O, so a hung engine blocks no caller."""
 
     def __init__(self, process: subprocess.Popen[bytes], receive: Callable[[bytes], object]) -> None:

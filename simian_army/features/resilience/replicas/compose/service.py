@@ -10,11 +10,11 @@ from simian_army.core.util.errors import UsageError
 from simian_army.core.util.text import join_first, quoted, whole_number
 from simian_army.core.util.values import Value
 from simian_army.features.resilience.replicas.compose.engine import Image, Inventory
-from simian_army.features.resilience.replicas.compose.project import Definition, Project, tcp_ports
+from simian_army.features.resilience.replicas.compose.project import Project, ServiceDefinition, tcp_ports
 from simian_army.features.resilience.replicas.local.addresses import Command
 
 
-class Service(Value):
+class ComposeService(Value):
     """One service of a project, with its image and the project's state in the engine."""
 
     name: str
@@ -23,7 +23,7 @@ class Service(Value):
     inventory: Inventory
 
     @property
-    def definition(self) -> Definition:
+    def definition(self) -> ServiceDefinition:
         """The service's settings in the project."""
         return self.project.services[self.name]
 
@@ -116,7 +116,7 @@ class Service(Value):
         return number
 
 
-def check_supported(name: str, definition: Definition) -> None:
+def check_supported(name: str, definition: ServiceDefinition) -> None:
     """Raise ``UsageError`` if a copy of the service cannot run in a sidecar's network, apart from its project."""
     instead = "remove that setting in an override file, or test the program with `simian test -- COMMAND`"
     if definition.network_mode:

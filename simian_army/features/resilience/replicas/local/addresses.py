@@ -67,7 +67,7 @@ class Command(Value):
     loaded: FileVariables = FileVariables()
 
 
-class Redirect(Value):
+class LocalRedirect(Value):
     """A command that connects to the proxy at ``proxy`` instead of ``dependency``.
 
     - ``places``: names what changed.
@@ -83,7 +83,7 @@ class Redirect(Value):
     loses_tls_name: bool = False
 
 
-def redirect(command: Command, dependency: Address, proxy: Address) -> Redirect:
+def redirect(command: Command, dependency: Address, proxy: Address) -> LocalRedirect:
     """Replace every mention of a dependency's address. If there is none, the result has no ``places``.
 
     Raises:
@@ -101,7 +101,7 @@ def redirect(command: Command, dependency: Address, proxy: Address) -> Redirect:
         else:
             after[key] = edit.apply(after[key], edits[edit])
     changed = {name: value for name, value in after.items() if value != before[name]}
-    return Redirect(
+    return LocalRedirect(
         dependency,
         next(iter(edits.values()), proxy),
         replace(command, words=words, environment={**command.environment, **changed}),

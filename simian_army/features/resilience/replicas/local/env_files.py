@@ -53,7 +53,7 @@ _LEADING_NAME = re.compile(r"[^\w#]*(?:(?:export|declare|readonly|set|setenv|uns
 """Finds the name in ``URL: x``, ``unset URL``, ``declare -x URL=x`` and ``$env:URL = x``, but not in a comment."""
 
 
-class Definition(NamedTuple):
+class VariableDefinition(NamedTuple):
     """A variable's definition. ``text`` is its value before interpolation, or the whole line unless it is parsed."""
 
     file: str
@@ -79,9 +79,9 @@ class FileVariables(Value):
 
     files: Mapping[str, Mapping[str, str]] = {}
     doubts: Mapping[str, Mistake] = {}
-    assumed: Mapping[str, Sequence[Definition]] = {}
+    assumed: Mapping[str, Sequence[VariableDefinition]] = {}
     unreadable: Sequence[Mistake] = ()
-    unparsed: Sequence[Definition] = ()
+    unparsed: Sequence[VariableDefinition] = ()
 
     @property
     def values(self) -> dict[str, str]:
@@ -105,7 +105,7 @@ def read_env_files(
     """
     likely = list(dict.fromkeys((*DEFAULT_FILES, *_named_in(words))))
     candidates, unreadable = _read_existing(folder, (*likely, *_other_files(folder, words, exported)))
-    settled: dict[str, list[Definition]] = {}
+    settled: dict[str, list[VariableDefinition]] = {}
     for file in chosen:
         settled |= group_by(_read(folder, str(file)), lambda line: line.name)
     definitions = candidates | settled
@@ -114,7 +114,7 @@ def read_env_files(
     parsed = [line for line in lines if line.is_parsed]
     variables = dict(exported)
     files = defaultdict[str, dict[str, str]](dict)
-    assumed = defaultdict[str, list[Definition]](list)
+    assumed = defaultdict[str, list[VariableDefinition]](list)
     doubts = _unparsed(definitions)
     room = _MAX_INTERPOLATED
     for line in sorted(parsed, key=lambda line: (order.index(line.file), line.number)):
@@ -160,9 +160,9 @@ def _other_files(folder: Path, words: Sequence[str], exported: Mapping[str, str]
             yield from (str(parent / name) for parent in (path, *path.parents) for name in DEFAULT_FILES)
 
 
-def _read_existing(folder: Path, files: Sequence[str]) -> tuple[dict[str, list[Definition]], list[Mistake]]:
+def _read_existing(folder: Path, files: Sequence[str]) -> tuple[dict[str, list[VariableDefinition]], list[Mistake]]:
     """Return the definitions of each variable, and the problems of the files that cannot be read."""
-    candidates = defaultdict[str, list[Definition]](list)
+    candidates = defaultdict[str, list[VariableDefinition]](list)
     unreadable: list[Mistake] = []
     for file in dict.fromkeys(files):
         try:
@@ -174,27 +174,27 @@ def _read_existing(folder: Path, files: Sequence[str]) -> tuple[dict[str, list[D
     return candidates, unreadable
 
 
-def _read(folder: Path, file: str) -> list[Definition]:
+def _read(folder: Path, file: str) -> list[VariableDefinition]:
     """Return the last definition of each variable, and the lines that name a variable but cannot be parsed."""
     parsed = {}
-    unparsed: list[Definition] = []
+    unparsed: list[VariableDefinition] = []
     for name, text, (original, first), has_error in parse_stream(io.StringIO(_read_text(folder, file), newline=None)):
         if has_error or (name and not _NAME.fullmatch(name)):  # python-dotenv takes URL+=x for a variable "URL+"
             unparsed += _named_in_unparsed(file, first, original)
         elif name and text is not None:
             number = first + original.removesuffix(original.lstrip()).count("\n")
-            parsed[name] = Definition(file, number, name, text, bool(_SINGLE_QUOTED.match(original)))
+            parsed[name] = VariableDefinition(file, number, name, text, bool(_SINGLE_QUOTED.match(original)))
     return [*parsed.values(), *unparsed]
 
 
-def _named_in_unparsed(file: str, first: int, text: str) -> Iterator[Definition]:
+def _named_in_unparsed(file: str, first: int, text: str) -> Iterator[VariableDefinition]:
     """Yield the variable that each line names. After a stray quote, the text has several lines."""
     for number, line in enumerate(text.split("\n"), first):
         if match := _LEADING_NAME.match(line):
-            yield Definition(file, number, match[1], line, is_parsed=False)
+            yield VariableDefinition(file, number, match[1], line, is_parsed=False)
 
 
-def _unparsed(definitions: Mapping[str, Sequence[Definition]]) -> dict[str, Mistake]:
+def _unparsed(definitions: Mapping[str, Sequence[VariableDefinition]]) -> dict[str, Mistake]:
     """Return a doubt for each line that we skip, but another loader may accept, as Node's does ``NAME: value``."""
     problem = "this line cannot be parsed, so the service might load another value"
     return {
@@ -227,7 +227,7 @@ def _read_text(folder: Path, file: str) -> str:
     return text
 
 
-def _interpolate(line: Definition, variables: Mapping[str, str], limit: int) -> str | None:
+def _interpolate(line: VariableDefinition, variables: Mapping[str, str], limit: int) -> str | None:
     """Return the most likely value, or None if its references are too many, or make it longer than ``limit``."""
     text = line.text if line.is_single_quoted else _BARE_REFERENCE.sub(r"${\1}", line.text)
     if "${" not in text:
@@ -239,9 +239,9 @@ def _interpolate(line: Definition, variables: Mapping[str, str], limit: int) -> 
 
 
 def _find_doubt(
-    line: Definition,
+    line: VariableDefinition,
     value: str | None,
-    definitions: Mapping[str, Sequence[Definition]],
+    definitions: Mapping[str, Sequence[VariableDefinition]],
     exported: Mapping[str, str],
     doubts: Mapping[str, Mistake],
 ) -> Mistake | None:
@@ -257,8 +257,8 @@ def _find_doubt(
 
 
 def _is_unambiguous(
-    line: Definition,
-    definitions: Mapping[str, Sequence[Definition]],
+    line: VariableDefinition,
+    definitions: Mapping[str, Sequence[VariableDefinition]],
     exported: Mapping[str, str],
     doubts: Mapping[str, Mistake],
 ) -> bool:
@@ -287,11 +287,11 @@ def _is_unambiguous(
     )
 
 
-def _needs_export(line: Definition, problem: str) -> Mistake:
+def _needs_export(line: VariableDefinition, problem: str) -> Mistake:
     return line.mistake(problem, f"export {line.name} with the value that the service should use")
 
 
-def _disagreement(line: Definition, other: Definition) -> Mistake:
+def _disagreement(line: VariableDefinition, other: VariableDefinition) -> Mistake:
     return line.mistake(
         f"has a different value in {other.file}:{other.number}",
         f"name the file that the service uses, with --env-file {quote(line.file)} or --env-file {quote(other.file)}",

@@ -28,10 +28,16 @@ from simian_army.features.resilience.planning.plan import (
     Remedies,
     candidate_paths,
 )
-from simian_army.features.resilience.replicas.local.addresses import LOOPBACK, Address, Redirect, addresses_in, redirect
-from simian_army.features.resilience.replicas.local.env_files import Definition
+from simian_army.features.resilience.replicas.local.addresses import (
+    LOOPBACK,
+    Address,
+    LocalRedirect,
+    addresses_in,
+    redirect,
+)
+from simian_army.features.resilience.replicas.local.env_files import VariableDefinition
 from simian_army.features.resilience.replicas.local.proxy_ports import reserve_proxy_address
-from simian_army.features.resilience.replicas.local.service import Service
+from simian_army.features.resilience.replicas.local.service import LocalService
 
 DRAIN = timedelta(seconds=0.1)
 """In a cluster, a preStop hook can cover the drain. Here only requests from before the signal are judged."""
@@ -53,7 +59,7 @@ _NOT_FOUND = (
 _MOST_MENTIONED = 5
 
 
-class Choices(Value):
+class LocalChoices(Value):
     """The ``options``, and what follows from them. ``exempt`` describes the exemptions, keyed by weakness ID."""
 
     options: TestOptions
@@ -65,16 +71,16 @@ class Choices(Value):
 class LocalPlan(Value):
     """The tests of a local service, and its command for each proxied dependency. ``report`` has no results yet."""
 
-    service: Service
+    service: LocalService
     plan: Plan
-    redirects: Mapping[str, Redirect]
+    redirects: Mapping[str, LocalRedirect]
     report: ResilienceReport
-    unconfirmed: Mapping[str, Sequence[Definition]] = {}
+    unconfirmed: Mapping[str, Sequence[VariableDefinition]] = {}
     """The variables to export from ``.env`` files that the service must first be seen to read."""
 
 
 @contextmanager
-def plan_tests(service: Service, choices: Choices) -> Iterator[LocalPlan]:
+def plan_tests(service: LocalService, choices: LocalChoices) -> Iterator[LocalPlan]:
     """Plan the tests without starting anything, and reserve a port for each dependency's proxy meanwhile.
 
     Raises:
@@ -163,13 +169,15 @@ def unobservable_checks(liveness: str, readiness: str) -> Iterator[tuple[str, st
             yield name, reason
 
 
-def _assumed_variables(service: Service, redirects: Collection[Redirect]) -> dict[str, Sequence[Definition]]:
+def _assumed_variables(
+    service: LocalService, redirects: Collection[LocalRedirect]
+) -> dict[str, Sequence[VariableDefinition]]:
     """Return the variables that a redirect exports from a file that the user has not chosen."""
     exported = {name for redirected in redirects for name in redirected.command.environment}
     return {name: definitions for name, definitions in service.command.loaded.assumed.items() if name in exported}
 
 
-def _replacements(redirects: Collection[Redirect], service: Service) -> Iterator[str]:
+def _replacements(redirects: Collection[LocalRedirect], service: LocalService) -> Iterator[str]:
     for each in (each for each in redirects if each.places):
         yield Detail(f"For its test, {each.dependency} is replaced with a proxy's address in {', '.join(each.places)}.")
         if each.loses_tls_name:
@@ -181,7 +189,7 @@ def _replacements(redirects: Collection[Redirect], service: Service) -> Iterator
         yield Detail("The number of refused connections is not tested here.")
 
 
-def _others(service: Service, named: Collection[Address]) -> Iterator[str]:
+def _others(service: LocalService, named: Collection[Address]) -> Iterator[str]:
     """Mention the addresses that the user has not named. A loopback port may be a tunnel to production."""
     known = {each.canonical for each in named}
     others = [
@@ -193,7 +201,7 @@ def _others(service: Service, named: Collection[Address]) -> Iterator[str]:
         yield f"Also found, but tested only if named with --dependency: {join_first(others, _MOST_MENTIONED)}."
 
 
-def _is_own(address: Address, service: Service) -> bool:
+def _is_own(address: Address, service: LocalService) -> bool:
     # Without --port, a bare address among the arguments is most likely the one to listen on.
     is_argument = any(word.removeprefix("--bind=") == str(address) for word in service.command.words)
     has_own_port = is_argument if service.port == UNKNOWN_PORT else address.port == service.port

@@ -20,9 +20,9 @@ from simian_army.features.resilience.planning.plan import UNKNOWN_PORT
 from simian_army.features.resilience.replica import NotTested, Setup, Waiting, wait_silently
 from simian_army.features.resilience.replicas.local import ports
 from simian_army.features.resilience.replicas.local.mistakes import describe_stopped, is_reachable, peers_of
-from simian_army.features.resilience.replicas.local.planning import Choices, LocalPlan, plan_tests
+from simian_army.features.resilience.replicas.local.planning import LocalChoices, LocalPlan, plan_tests
 from simian_army.features.resilience.replicas.local.replica import CLEANUP_GRACE, Host, RunningProcess
-from simian_army.features.resilience.replicas.local.service import Service
+from simian_army.features.resilience.replicas.local.service import LocalService
 from simian_army.features.resilience.replicas.local.sockets import IPV4
 from simian_army.features.resilience.replicas.local.trial_start import expect_files_loaded
 from simian_army.features.resilience.replicas.local.watcher import Watcher
@@ -37,7 +37,7 @@ class ProcessFactory:
     ``contacted`` collects the servers to which any replica has connected. ``warn`` shows each message only once.
     """
 
-    def __init__(self, service: Service, choices: Choices, host: Host, random: Random) -> None:
+    def __init__(self, service: LocalService, choices: LocalChoices, host: Host, random: Random) -> None:
         self.contacted: set[Peer] = set()
         self.warn = cache(host.notify)
         self._service = service

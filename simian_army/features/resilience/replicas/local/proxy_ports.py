@@ -10,7 +10,7 @@ from contextlib import ExitStack, contextmanager
 from functools import cache
 
 from simian_army.features.resilience.harness.messages import Forward
-from simian_army.features.resilience.replicas.local.addresses import LOOPBACK, Address, Redirect
+from simian_army.features.resilience.replicas.local.addresses import LOOPBACK, Address, LocalRedirect
 
 
 @contextmanager
@@ -35,7 +35,7 @@ def reserve_proxy_address() -> Iterator[Address]:
         yield Address(LOOPBACK, port)
 
 
-def forwards_of(redirect: Redirect) -> list[Forward]:
+def forwards_of(redirect: LocalRedirect) -> list[Forward]:
     """Return the proxy's rules. It listens on both loopbacks, because ``localhost`` may resolve to either."""
     host, port = redirect.dependency
     return [Forward(each, redirect.proxy.port, host.strip("[]"), port) for each in _loopbacks()]

@@ -12,7 +12,7 @@ from simian_army.features.resilience.harness.prober import Probe
 from simian_army.features.resilience.replicas.local.addresses import Command
 
 
-class Service(Value):
+class LocalService(Value):
     """A command that serves ``requests`` on a loopback ``port``. ``grace`` is the seconds that it gets to shut down.
 
     The port is 0 for a worker, and ``UNKNOWN_PORT`` if the user has not given it.

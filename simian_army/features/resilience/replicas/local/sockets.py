@@ -21,7 +21,7 @@ LOOPBACKS = (IPV4, IPV6)
 _WILDCARDS = {"0.0.0.0": (IPV4,), "::": (IPV6, IPV4)}  # noqa: S104
 
 
-class Socket(NamedTuple):
+class ProcessSocket(NamedTuple):
     """A TCP socket of a ``process``, with the address on which it listens or to which it is connected."""
 
     process: psutil.Process
@@ -34,8 +34,8 @@ class Sockets(Value):
     ``unix_paths`` are the paths of the group's Unix sockets. They matter only if it has no TCP port.
     """
 
-    listening: Sequence[Socket] = ()
-    outgoing: Sequence[Socket] = ()
+    listening: Sequence[ProcessSocket] = ()
+    outgoing: Sequence[ProcessSocket] = ()
     unix_paths: Sequence[str] = ()
 
     @property
@@ -48,7 +48,7 @@ class Sockets(Value):
         """The servers to which a connection is open. All those on this machine have the address 127.0.0.1."""
         return {each.address for each in self.outgoing}
 
-    def on_port(self, port: int) -> list[Socket]:
+    def on_port(self, port: int) -> list[ProcessSocket]:
         """Return the sockets that listen on a port."""
         return [each for each in self.listening if each.address.port == port]
 
@@ -66,7 +66,7 @@ def sockets_of(processes: Iterable[psutil.Process]) -> Sockets:
         with suppress(psutil.Error, OSError):  # one by one, because macOS shows the whole table only to root
             for each in process.net_connections("tcp"):
                 if each.status == psutil.CONN_LISTEN:
-                    listening.append(Socket(process, _unmapped(*each.laddr)))
+                    listening.append(ProcessSocket(process, _unmapped(*each.laddr)))
                 elif each.status == psutil.CONN_ESTABLISHED and each.raddr:
                     connected.append((process, _unmapped(*each.laddr), _unmapped(*each.raddr)))
     own_ports = {each.address.port for each in listening}
@@ -76,7 +76,7 @@ def sockets_of(processes: Iterable[psutil.Process]) -> Sockets:
         is_here = remote.address == local.address or ip_address(remote.address).is_loopback
         is_internal = remote in own_ends or (is_here and remote.port in own_ports)
         if local.port not in own_ports and not is_internal:
-            outgoing.append(Socket(process, Peer(IPV4, remote.port) if is_here else remote))
+            outgoing.append(ProcessSocket(process, Peer(IPV4, remote.port) if is_here else remote))
     return Sockets(listening, outgoing)
 
 

@@ -13,7 +13,7 @@ from shlex import quote
 from simian_army.core.util.errors import ConfigError
 from simian_army.features.resilience.procedures.context import START_LIMIT
 from simian_army.features.resilience.replica import POLL_EVERY, NotTested, Replica
-from simian_army.features.resilience.replicas.local.env_files import Definition
+from simian_army.features.resilience.replicas.local.env_files import VariableDefinition
 from simian_army.features.resilience.replicas.local.file_reads import watch_reads
 
 LATE_READ = 20.0
@@ -23,7 +23,9 @@ A worker is ready as soon as it runs, and Gunicorn opens its port before it impo
 """
 
 
-def expect_files_loaded(variables: Mapping[str, Sequence[Definition]], start_unchanged: Callable[[], Replica]) -> None:
+def expect_files_loaded(
+    variables: Mapping[str, Sequence[VariableDefinition]], start_unchanged: Callable[[], Replica]
+) -> None:
     """Start the unchanged command, and wait until it has read one of the files that define each variable.
 
     Raises:
@@ -37,7 +39,7 @@ def expect_files_loaded(variables: Mapping[str, Sequence[Definition]], start_unc
             problem = f"the test cannot see whether the command reads this file ({error.strerror})"
             raise _refusal([definitions[-1] for definitions in variables.values()], problem) from error
 
-        def unread() -> list[Definition]:
+        def unread() -> list[VariableDefinition]:
             return [
                 definitions[-1]
                 for definitions in variables.values()
@@ -56,7 +58,7 @@ def expect_files_loaded(variables: Mapping[str, Sequence[Definition]], start_unc
             raise _refusal(definitions, problem)
 
 
-def _refusal(definitions: Sequence[Definition], problem: str) -> ConfigError:
+def _refusal(definitions: Sequence[VariableDefinition], problem: str) -> ConfigError:
     mistakes = []
     for definition in definitions:
         suggestion = (
