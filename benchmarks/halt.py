@@ -19,8 +19,8 @@ from simian_army.core.events.event import Phase
 from simian_army.core.model.targets import HALT
 from simian_army.embedded.kube.server import KubeServer
 from simian_army.ledger.ledger import SqlLedger
-from simian_army.platforms.kubernetes.halts import HaltAnnotations
-from simian_army.platforms.kubernetes.settings import ClusterSettings
+from simian_army.platforms.kubernetes.api.settings import ClusterSettings
+from simian_army.platforms.kubernetes.records.halts import HaltAnnotations
 from simian_army.safety.halts.file import FileSource
 from simian_army.safety.halts.kubernetes import ConfigMapSource, NamespaceSource
 from simian_army.safety.halts.reader import HaltReader

@@ -15,7 +15,7 @@ from msgspec import Meta, Struct, structs
 from simian_army.config.gameday_spec import GameDaySpec
 from simian_army.config.gameday_status import Status
 from simian_army.config.model import REQUIRED, FieldInfo, Section, fields_of
-from simian_army.platforms.kubernetes.kinds import GAME_DAY
+from simian_army.platforms.kubernetes.api.kinds import GAME_DAY
 
 LONGEST_TEXT = 200
 """The default ``maxLength`` for string fields in the spec. It applies to fields that declare no limit."""

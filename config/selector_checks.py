@@ -12,7 +12,7 @@ from simian_army.core.plugins.protocols import ConfiguredMonkey, Monkey
 from simian_army.core.util.errors import ConfigError
 from simian_army.core.util.patterns import Scopes
 from simian_army.core.util.text import suggest_or_list
-from simian_army.platforms.kubernetes.kinds import PLATFORM
+from simian_army.platforms.kubernetes.api.kinds import PLATFORM
 
 if TYPE_CHECKING:
     from simian_army.config.load import LoadedConfig

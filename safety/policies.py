@@ -15,7 +15,7 @@ from simian_army.core.util.values import Value
 from simian_army.safety.blast_radius import harmed_targets
 
 if TYPE_CHECKING:
-    from simian_army.platforms.kubernetes.policy_violations import PolicyResults
+    from simian_army.platforms.kubernetes.records.policy_violations import PolicyResults
 
 LISTED = 5
 """The maximum number of violations listed in a denial message. The rest appear as a count."""

@@ -16,7 +16,7 @@ from simian_army.core.model.kubernetes.capacity import (
 )
 from simian_army.core.plugins.protocols import Scene
 from simian_army.core.util.values import Value, replace
-from simian_army.platforms.kubernetes.placement import find_victims
+from simian_army.platforms.kubernetes.workloads.placement import find_victims
 from simian_army.safety.blast_radius import BlastRadiusGuard
 from simian_army.safety.quorum import goes
 

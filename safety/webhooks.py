@@ -14,7 +14,7 @@ from simian_army.core.util.values import Value
 from simian_army.safety.blast_radius import harmed_targets
 
 if TYPE_CHECKING:
-    from simian_army.platforms.kubernetes.webhooks import WebhookServices
+    from simian_army.platforms.kubernetes.services.webhooks import WebhookServices
 
 LISTED = 10
 """The maximum number of pods listed in a denial message. The rest appear as a count."""

@@ -21,7 +21,7 @@ from simian_army.core.util import threads
 from simian_army.core.util.remote_user import is_restricted_session
 from simian_army.faults.kubernetes.secret_fault import secret_backup
 from simian_army.ledger import sqlite
-from simian_army.platforms.kubernetes.transport import Transport
+from simian_army.platforms.kubernetes.api.transport import Transport
 from simian_army.recovery.watchdog import heartbeat
 from tests import direct_requests
 from tools.aws_admin import LOADER

@@ -15,8 +15,8 @@ from urllib3 import HTTPHeaderDict
 from simian_army.embedded.kube.objects import Json
 from simian_army.embedded.kube.request import Request
 from simian_army.embedded.kube.server import KubeServer
-from simian_army.platforms.kubernetes.request import Message
-from simian_army.platforms.kubernetes.transport import RawResponse, Transport
+from simian_army.platforms.kubernetes.api.request import Message
+from simian_army.platforms.kubernetes.api.transport import RawResponse, Transport
 from tools.cluster.waiting import BUSY, until
 
 _servers: dict[str, KubeServer] = {}

@@ -23,7 +23,7 @@ from simian_army.core.model.resilience.settings import PYTHON_IMAGE
 from simian_army.core.plugins.discovery import installed
 from simian_army.core.plugins.ports.kubernetes import HOG_IMAGE, TOXIPROXY
 from simian_army.monkeys.conformity.monkey import RULES, facts_for
-from simian_army.platforms.kubernetes.permissions import (
+from simian_army.platforms.kubernetes.rights.permissions import (
     PROGRAMS,
     READ_FOR,
     TABLE,

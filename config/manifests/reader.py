@@ -16,7 +16,7 @@ from simian_army.config.yaml_text import paste_hint
 from simian_army.core.util.errors import ConfigError, Mistake, UsageError
 from simian_army.core.util.text import decode
 from simian_army.core.util.values import Value
-from simian_army.platforms.kubernetes.api_schema import LIST, FieldMistake, find_mistakes
+from simian_army.platforms.kubernetes.manifests.api_schema import LIST, FieldMistake, find_mistakes
 
 ENDINGS = (".yaml", ".yml", ".json")
 STDIN = "-"

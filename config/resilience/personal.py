@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 from simian_army.config.model import Field, Section
-from simian_army.platforms.kubernetes.settings import KUBE_SYSTEM
+from simian_army.platforms.kubernetes.api.settings import KUBE_SYSTEM
 
 NAMESPACE_NAME = r"^[a-z0-9]([-a-z0-9]{0,61}[a-z0-9])?$"
 

@@ -14,7 +14,7 @@ from simian_army.core.util.printed_commands import kubectl, simian
 from simian_army.core.util.values import Value, replace
 
 if TYPE_CHECKING:
-    from simian_army.platforms.kubernetes.halts import HaltAnnotations
+    from simian_army.platforms.kubernetes.records.halts import HaltAnnotations
 
 
 class ConfigMapSource(Value):

@@ -18,8 +18,7 @@ from simian_army.core.util.errors import SimianError
 from simian_army.core.util.values import replace
 from simian_army.measuring.owner_limits import limits_of_workload
 from simian_army.measuring.request_stream import MIN_RATE, RATE, RequestSource
-from simian_army.platforms.kubernetes.declared_dependencies import listed_words
-from simian_army.platforms.kubernetes.facts import ANNOTATIONS, at
+from simian_army.platforms.kubernetes.objects.facts import ANNOTATIONS, at
 from simian_army.platforms.kubernetes.platform import Kubernetes
 from simian_army.platforms.kubernetes.service_address import (
     REQUEST,
@@ -29,6 +28,7 @@ from simian_army.platforms.kubernetes.service_address import (
     list_services,
     workload_of,
 )
+from simian_army.platforms.kubernetes.services.declared_dependencies import listed_words
 from simian_army.safety.probes.nearest_routes import NearestRoutes, find_nearest_routes
 from simian_army.safety.probes.traffic import ServiceClient, not_http, reachable
 

@@ -14,7 +14,7 @@ from simian_army.platforms.promql import KUBERNETES, node_of
 from simian_army.safety.probes.probe import Limit, ProbeRequest, ProbeResult
 
 if TYPE_CHECKING:
-    from simian_army.platforms.kubernetes.nodes import NodeConditions
+    from simian_army.platforms.kubernetes.objects.nodes import NodeConditions
 
 PRESSURES = ("MemoryPressure", "DiskPressure", "PIDPressure")
 

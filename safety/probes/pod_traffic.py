@@ -18,10 +18,10 @@ from simian_army.core.util.values import replace
 from simian_army.measuring.owner_limits import limits_of_workload
 from simian_army.measuring.partial_outage import HANG
 from simian_army.measuring.request_stream import MIN_RATE, RequestSource
-from simian_army.platforms.kubernetes.facts import at, items_at, ready
+from simian_army.platforms.kubernetes.objects.facts import at, items_at, ready
+from simian_army.platforms.kubernetes.objects.siblings import find_siblings
 from simian_army.platforms.kubernetes.platform import Kubernetes
 from simian_army.platforms.kubernetes.service_address import REQUEST, ServiceAddress, find_workload_address
-from simian_army.platforms.kubernetes.siblings import find_siblings
 from simian_army.safety.probes.traffic import ServiceClient, reachable
 
 

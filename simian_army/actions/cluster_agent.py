@@ -17,9 +17,9 @@ from simian_army.app.watchdog import read_records
 from simian_army.core.util.clock import SystemClock
 from simian_army.core.util.errors import Forbidden, SimianError, WrongPlace
 from simian_army.core.util.values import Value
-from simian_army.platforms.kubernetes.halts import HaltAnnotations
-from simian_army.platforms.kubernetes.own_objects import OwnLease
-from simian_army.platforms.kubernetes.settings import ClusterSettings
+from simian_army.platforms.kubernetes.api.settings import ClusterSettings
+from simian_army.platforms.kubernetes.records.halts import HaltAnnotations
+from simian_army.platforms.kubernetes.records.own_objects import OwnLease
 
 if TYPE_CHECKING:
     from simian_army.config.load import LoadedConfig

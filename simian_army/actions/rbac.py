@@ -13,12 +13,12 @@ from simian_army.core.model.entities import Selector
 from simian_army.core.plugins import optional_methods
 from simian_army.core.plugins.discovery import CONFORMITY, pick
 from simian_army.core.util.values import Value, replace
-from simian_army.platforms.kubernetes.permissions import (
+from simian_army.platforms.kubernetes.rights.permissions import (
     PermissionNeeds,
     needs_of,
     permissions_for,
 )
-from simian_army.platforms.kubernetes.rbac_objects import Account, account_objects, cluster_role
+from simian_army.platforms.kubernetes.rights.rbac_objects import Account, account_objects, cluster_role
 
 if TYPE_CHECKING:
     from simian_army.config.load import LoadedConfig

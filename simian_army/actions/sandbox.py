@@ -21,7 +21,7 @@ from simian_army.embedded.demo_proxies import demo_proxies
 from simian_army.embedded.demo_store import JOURNEYS, demo_store
 from simian_army.embedded.kube.objects import uid_of
 from simian_army.embedded.kube.resources import NAMESPACE
-from simian_army.platforms.kubernetes.settings import SANDBOX
+from simian_army.platforms.kubernetes.api.settings import SANDBOX
 
 CONFIG = Template("""\
 # The sandbox configuration. The agent reloads it within seconds of a change.

@@ -45,7 +45,7 @@ from simian_army.results.base.authors import author_of
 from simian_army.scheduler.monkeys import Monkeys
 
 if TYPE_CHECKING:
-    from simian_army.platforms.kubernetes.annotations import ApprovalAnnotations
+    from simian_army.platforms.kubernetes.records.annotations import ApprovalAnnotations
 
 POLL_INTERVAL = 2.0
 """Seconds between checks for approvals. A user is waiting for the fault, but each check reads the ledger."""

@@ -16,8 +16,8 @@ from simian_army.core.util.errors import PlatformError
 from simian_army.core.util.text import span
 from simian_army.engine.context import EngineContext
 from simian_army.ledger.ledger import SqlLedger
-from simian_army.platforms.kubernetes.kinds import KINDS, READ
-from simian_army.platforms.kubernetes.request import Call
+from simian_army.platforms.kubernetes.api.kinds import KINDS, READ
+from simian_army.platforms.kubernetes.api.request import Call
 from simian_army.results.fleet.analyses import NO_AUTHOR, write_off_events
 from simian_army.results.fleet.retest_requests import OwnersFailures
 

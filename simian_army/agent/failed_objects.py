@@ -9,7 +9,7 @@ from simian_army.core.plugins.protocols import Platform
 from simian_army.core.util.errors import PlatformError
 from simian_army.core.util.grouping import group_by
 from simian_army.core.util.values import Value, replace
-from simian_army.platforms.kubernetes.kinds import KINDS
+from simian_army.platforms.kubernetes.api.kinds import KINDS
 from simian_army.results.explain.owner_annotations import BENEATH, OwnerAnnotation, find_annotations
 
 VERSION = "metadata.resourceVersion"

@@ -21,7 +21,7 @@ from simian_army.core.model.tested_workloads import is_other_cluster
 from simian_army.core.util.log import warn
 from simian_army.engine.context import EngineContext
 from simian_army.ledger.ledger import SqlLedger
-from simian_army.platforms.kubernetes.kinds import PLATFORM
+from simian_army.platforms.kubernetes.api.kinds import PLATFORM
 from simian_army.results.explain.outcomes import workload_results
 from simian_army.results.explain.owner_annotations import can_be_annotated, find_annotations
 from simian_army.results.explain.retest_status import RetestStatus

@@ -22,7 +22,7 @@ from simian_army.core.util.values import Value
 from simian_army.engine.model import FiredRun
 
 if TYPE_CHECKING:
-    from simian_army.platforms.kubernetes.policy_reports import PolicyReports
+    from simian_army.platforms.kubernetes.records.policy_reports import PolicyReports
 
 LISTED = 3
 """The maximum number of findings to list in an event, counted separately for new and resolved findings."""

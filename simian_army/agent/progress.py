@@ -4,8 +4,8 @@ from __future__ import annotations
 
 from simian_army.core.model.entities import Json
 from simian_army.core.util.values import Value
-from simian_army.platforms.kubernetes.facts import WANTED, at, has_unknown_strategy
-from simian_army.platforms.kubernetes.health import motion
+from simian_army.platforms.kubernetes.objects.facts import WANTED, at, has_unknown_strategy
+from simian_army.platforms.kubernetes.workloads.health import motion
 
 _COUNTS = ("replicas", "updatedReplicas", "readyReplicas")
 _DAEMONSET_COUNTS = ("currentNumberScheduled", "updatedNumberScheduled", "numberReady")

@@ -34,7 +34,7 @@ from simian_army.engine.prepare import prepare_fault
 from simian_army.engine.select import pace_of
 from simian_army.forecast.ledger import BEGUN, WHOLE
 from simian_army.forecast.simulation import Simulation
-from simian_army.platforms.kubernetes.kinds import PLATFORM
+from simian_army.platforms.kubernetes.api.kinds import PLATFORM
 from simian_army.results.explain.outcomes import workload_results
 from simian_army.results.explain.retest_status import RetestStage, RetestStatus
 from simian_army.results.fleet.retest_requests import RetestRequest

@@ -17,8 +17,8 @@ from simian_army.core.model.tested_workloads import IMAGES
 from simian_army.core.util.errors import Forbidden, PlatformError
 from simian_army.core.util.log import warn
 from simian_army.core.util.values import Value, replace
-from simian_army.platforms.kubernetes.facts import ANNOTATIONS, at, images_of
-from simian_army.platforms.kubernetes.kinds import ARGO_ROLLOUT, find_kind
+from simian_army.platforms.kubernetes.api.kinds import ARGO_ROLLOUT, find_kind
+from simian_army.platforms.kubernetes.objects.facts import ANNOTATIONS, at, images_of
 from simian_army.platforms.kubernetes.platform import Kubernetes
 
 DEPLOYMENT = "deployment"

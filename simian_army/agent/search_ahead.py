@@ -19,7 +19,7 @@ from simian_army.core.util.threads import in_background
 from simian_army.core.util.values import Value, replace
 from simian_army.engine.find import FoundCandidates, find_candidates
 from simian_army.forecast.one_run import FrozenClock
-from simian_army.platforms.kubernetes.watch import LEAST_LEAD, CopiedLists, Copies
+from simian_army.platforms.kubernetes.api.watch import LEAST_LEAD, CopiedLists, Copies
 
 if TYPE_CHECKING:
     from simian_army.core.plugins.protocols import ConfiguredMonkey

@@ -85,7 +85,7 @@ def cloudwatch_metrics(section: JudgeSection, platforms: Mapping[str, Platform])
 
 
 def _list_nodes(cluster: Platform) -> Sequence[Target] | None:
-    from simian_army.platforms.kubernetes.errors import (
+    from simian_army.platforms.kubernetes.api.errors import (
         ForbiddenByRbac,  # a fleet without a cluster does not load its SDK
     )
 

@@ -31,7 +31,7 @@ from simian_army.engine.model import CheckedFault, Neighbours
 from simian_army.engine.tracker import EvidenceSources
 from simian_army.extensions.choice import Extensions
 from simian_army.extensions.restarts.plan import with_restarts
-from simian_army.platforms.kubernetes.annotations import ApprovalAnnotations
+from simian_army.platforms.kubernetes.records.annotations import ApprovalAnnotations
 from simian_army.recovery.ledger_warnings import WarningWriter
 from simian_army.recovery.mark_scan import MarkScan
 from simian_army.recovery.orphans import Orphans

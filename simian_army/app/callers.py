@@ -18,9 +18,9 @@ from simian_army.engine.check import allows_fault
 from simian_army.engine.evidence.pod_watch import find_callers
 from simian_army.measuring.partial_outage import HANG
 from simian_army.measuring.request_stream import RequestSource
-from simian_army.platforms.kubernetes.discovery import KEPT
+from simian_army.platforms.kubernetes.api.discovery import KEPT
 from simian_army.platforms.kubernetes.platform import Kubernetes
-from simian_army.platforms.kubernetes.pod_feeds import PodFeeds
+from simian_army.platforms.kubernetes.pods.pod_feeds import PodFeeds
 from simian_army.safety.protected import protection
 
 if TYPE_CHECKING:

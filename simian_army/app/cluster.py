@@ -9,8 +9,7 @@ from simian_army.config.plugin_checks import configured_faults, markable_kinds
 from simian_army.core.evidence.packets import InjectorSettings
 from simian_army.core.plugins.ports.kubernetes import ProxyPodSettings
 from simian_army.core.util.errors import UsageError
-from simian_army.platforms.kubernetes.permissions import needs_of
-from simian_army.platforms.kubernetes.settings import (
+from simian_army.platforms.kubernetes.api.settings import (
     IN_CLUSTER,
     KUBE_SYSTEM,
     ClusterSettings,
@@ -18,6 +17,7 @@ from simian_army.platforms.kubernetes.settings import (
     OwnNames,
     own_namespace,
 )
+from simian_army.platforms.kubernetes.rights.permissions import needs_of
 
 if TYPE_CHECKING:
     from simian_army.config.load import LoadedConfig

@@ -16,7 +16,7 @@ from simian_army.scheduler.monkeys import Monkeys
 
 if TYPE_CHECKING:
     from simian_army.app.real_work import Counters
-    from simian_army.platforms.kubernetes.callers import CallerSearch
+    from simian_army.platforms.kubernetes.callers.callers import CallerSearch
 
 
 class Fleet(Value):

@@ -33,7 +33,7 @@ from simian_army.ledger.schema import is_up_to_date
 from simian_army.ledger.spool import FileSpool
 from simian_army.ledger.url import is_postgres
 from simian_army.monitoring.event_listeners import NotifyingSpool
-from simian_army.platforms.kubernetes.settings import IN_CLUSTER
+from simian_army.platforms.kubernetes.api.settings import IN_CLUSTER
 
 if TYPE_CHECKING:
     from simian_army.config.load import LoadedConfig

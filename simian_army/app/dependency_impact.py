@@ -19,8 +19,8 @@ from simian_army.core.util.text import quoted, suggest
 from simian_army.core.util.times import TimeForm, format_time
 from simian_army.core.util.values import Value, replace
 from simian_army.engine.conformity.pod_monkeys import pod_of
-from simian_army.platforms.kubernetes.callers import CallerSearch
-from simian_army.platforms.kubernetes.kinds import PLATFORM
+from simian_army.platforms.kubernetes.api.kinds import PLATFORM
+from simian_army.platforms.kubernetes.callers.callers import CallerSearch
 from simian_army.platforms.kubernetes.platform import Kubernetes
 from simian_army.results.base.phrases import short_names
 from simian_army.results.fleet.coverage import why_outdated

@@ -13,9 +13,9 @@ from simian_army.core.model.kubernetes.services import selecting_services
 from simian_army.core.model.targets import group_as_target
 from simian_army.measuring.owner_limits import limits_of_workload
 from simian_army.platforms.kubernetes.counted_workloads import read_manifest
-from simian_army.platforms.kubernetes.facts import at, items_at, ready
+from simian_army.platforms.kubernetes.objects.facts import at, items_at, ready
 from simian_army.platforms.kubernetes.platform import Kubernetes
-from simian_army.platforms.kubernetes.workload_facts import is_for_clients
+from simian_army.platforms.kubernetes.workloads.workload_facts import is_for_clients
 
 
 def find_empty_service(cluster: Kubernetes, max_tolerance: timedelta | None, group: str) -> EmptyService | None:

@@ -47,7 +47,7 @@ if TYPE_CHECKING:
     from simian_army.core.model.reasons import Reason
     from simian_army.judge.comparison import ComparisonSettings
     from simian_army.measuring.request_stream import RequestSource
-    from simian_army.platforms.kubernetes.callers import CallerSearch
+    from simian_army.platforms.kubernetes.callers.callers import CallerSearch
     from simian_army.platforms.kubernetes.platform import Kubernetes
     from simian_army.results.base.measurements import Measure
     from simian_army.safety.probes_guard import ProbesGuard

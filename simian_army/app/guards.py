@@ -22,7 +22,7 @@ from simian_army.core.util.clock import SystemClock
 from simian_army.core.util.values import LazyMapping, Value, replace
 from simian_army.engine.conformity.pod_monkeys import matcher_of
 from simian_army.engine.decisions.guards import MissingGuard, ThirdPartyGuard
-from simian_army.platforms.kubernetes.settings import own_namespace
+from simian_army.platforms.kubernetes.api.settings import own_namespace
 from simian_army.safety.blackout import BlackoutGuard
 from simian_army.safety.blast_radius import BlastRadiusGuard
 from simian_army.safety.budget import BudgetGuard

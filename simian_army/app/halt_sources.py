@@ -13,8 +13,8 @@ from simian_army.app.cluster import KUBERNETES, is_in_cluster, kubernetes_of, on
 from simian_army.app.context import Context, open_context
 from simian_army.core.util.clock import Clock, SystemClock
 from simian_army.core.util.errors import LedgerError, SimianError, UsageError
-from simian_army.platforms.kubernetes.halts import HaltAnnotations
-from simian_army.platforms.kubernetes.settings import IN_CLUSTER, ClusterSettings, own_namespace
+from simian_army.platforms.kubernetes.api.settings import IN_CLUSTER, ClusterSettings, own_namespace
+from simian_army.platforms.kubernetes.records.halts import HaltAnnotations
 from simian_army.safety.halts.file import FileSource
 from simian_army.safety.halts.kubernetes import ConfigMapSource, FleetHaltSource, NamespaceSource
 from simian_army.safety.halts.reader import HaltReader

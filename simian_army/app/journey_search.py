@@ -16,7 +16,7 @@ from simian_army.core.plugins.protocols import Platform
 from simian_army.core.util.clock import Clock
 from simian_army.core.util.errors import PlatformError, UsageError
 from simian_army.core.util.values import replace
-from simian_army.platforms.kubernetes.callers import CallerSearch
+from simian_army.platforms.kubernetes.callers.callers import CallerSearch
 from simian_army.platforms.kubernetes.service_address import find_address
 
 OTHER_KINDS = {"aws": ("asg", "service", "database", "cache", "instance", "load-balancer"), "toxiproxy": ("proxy",)}

@@ -19,11 +19,11 @@ from simian_army.core.util.clock import Clock
 from simian_army.core.util.errors import ConfigError
 from simian_army.core.util.values import Value
 from simian_army.ledger.url import is_postgres
-from simian_army.platforms.kubernetes.settings import IN_CLUSTER, ClusterSettings, own_namespace
+from simian_army.platforms.kubernetes.api.settings import IN_CLUSTER, ClusterSettings, own_namespace
 
 if TYPE_CHECKING:
     from simian_army.config.load import LoadedConfig
-    from simian_army.platforms.kubernetes.own_objects import OwnLease
+    from simian_army.platforms.kubernetes.records.own_objects import OwnLease
 
 
 class LeasePlace(Value):
@@ -89,7 +89,7 @@ def _store(loaded: LoadedConfig, place: LeasePlace, clock: Clock, duration: floa
 
 
 def _connect(loaded: LoadedConfig, namespace: str, cluster: ClusterSettings, clock: Clock) -> OwnLease:
-    from simian_army.platforms.kubernetes.own_objects import OwnLease
+    from simian_army.platforms.kubernetes.records.own_objects import OwnLease
 
     if not namespace:
         problem = "the Lease needs a namespace, but this pod's namespace is unknown"

@@ -19,7 +19,7 @@ from simian_army.config.probes import keyed
 from simian_army.config.steady_state import SteadyStateSection
 from simian_army.core.evidence.probe_limits import ProbeLimits
 from simian_army.core.util.values import Value, replace
-from simian_army.platforms.kubernetes.nodes import NodeConditions
+from simian_army.platforms.kubernetes.objects.nodes import NodeConditions
 from simian_army.platforms.kubernetes.workload_reader import WorkloadReader
 from simian_army.platforms.probe_server import Credentials, ProbeServer, Sign
 from simian_army.safety.probes.alert_routes import RouteCheck

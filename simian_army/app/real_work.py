@@ -23,8 +23,8 @@ from simian_army.counters.samples import Period, find_clusters, read_samples
 from simian_army.counters.waiting import PROXY_TIMEOUT, RETRY_AFTER, ScrapePending, WaitLimits
 from simian_army.engine.evidence.real_work import Reading
 from simian_army.measuring.owner_limits import limits_of_workload
+from simian_army.platforms.kubernetes.api.listing import run_in_parallel
 from simian_army.platforms.kubernetes.counted_workloads import CountedWorkload, with_entrances
-from simian_army.platforms.kubernetes.listing import run_in_parallel
 from simian_army.platforms.kubernetes.platform import Kubernetes
 from simian_army.platforms.probe_server import ProbeServer
 

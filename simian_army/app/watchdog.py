@@ -25,7 +25,7 @@ from simian_army.core.events.backends import Ledger
 from simian_army.core.plugins.protocols import Platform
 from simian_army.core.util.clock import Clock
 from simian_army.core.util.errors import ConfigError, SimianError
-from simian_army.platforms.kubernetes.settings import own_namespace
+from simian_army.platforms.kubernetes.api.settings import own_namespace
 from simian_army.recovery.watchdog.client import WatchdogClient
 from simian_army.recovery.watchdog.files import FileRecordStore
 from simian_army.recovery.watchdog.kubernetes_secrets import SecretRecordStore

@@ -22,12 +22,12 @@ from simian_army.core.util.errors import ConfigError, LedgerError
 from simian_army.core.util.printed_commands import simian
 from simian_army.core.util.values import Value, replace
 from simian_army.faults.kubernetes.secret_fault.secret_backup import SOURCE_ANNOTATION, LeftoverBackups
-from simian_army.platforms.kubernetes.discovery import Catalog
-from simian_army.platforms.kubernetes.finder import Finder
-from simian_army.platforms.kubernetes.listing import ObjectLists
-from simian_army.platforms.kubernetes.metadata import MetadataParser
-from simian_army.platforms.kubernetes.own_objects import OwnObjects
-from simian_army.platforms.kubernetes.settings import IN_CLUSTER, own_namespace
+from simian_army.platforms.kubernetes.api.discovery import Catalog
+from simian_army.platforms.kubernetes.api.listing import ObjectLists
+from simian_army.platforms.kubernetes.api.metadata import MetadataParser
+from simian_army.platforms.kubernetes.api.settings import IN_CLUSTER, own_namespace
+from simian_army.platforms.kubernetes.records.own_objects import OwnObjects
+from simian_army.platforms.kubernetes.workloads.finder import Finder
 from simian_army.recovery.uninstall import Uninstaller
 from simian_army.recovery.watchdog.kubernetes_secrets import SecretRecordStore
 from simian_army.recovery.watchdog.record import SignedRecords

@@ -19,10 +19,10 @@ from simian_army.engine.conformity.findings import KUBERNETES
 from simian_army.engine.conformity.pod_monkeys import POD_LABELS
 from simian_army.faults.kubernetes.common.created_object import MANAGED
 from simian_army.monkeys.conformity.exemptions import ANNOTATIONS, TEMPLATE_ANNOTATIONS
-from simian_army.platforms.kubernetes.call_graph import Dependents
-from simian_army.platforms.kubernetes.callers import CallerSearch
-from simian_army.platforms.kubernetes.declared_dependencies import declared_dependencies
-from simian_army.platforms.kubernetes.kinds import ARGO_ROLLOUT, KINDS
+from simian_army.platforms.kubernetes.api.kinds import ARGO_ROLLOUT, KINDS
+from simian_army.platforms.kubernetes.callers.call_graph import Dependents
+from simian_army.platforms.kubernetes.callers.callers import CallerSearch
+from simian_army.platforms.kubernetes.services.declared_dependencies import declared_dependencies
 from simian_army.results.fleet.dependency_impact import host_of
 from simian_army.results.fleet.latest_results import read_test_results
 

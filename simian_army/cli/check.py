@@ -170,7 +170,7 @@ def _checks(config: Path, *, notify: bool, lists_all: bool) -> Iterator[Evidence
 
 
 def _check_operators_policy() -> Evidence:
-    from simian_army.platforms.kubernetes.operator_policy import find_policy_problem
+    from simian_army.platforms.kubernetes.rights.operator_policy import find_policy_problem
 
     problem = find_policy_problem()
     if not problem:

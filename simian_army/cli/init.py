@@ -17,7 +17,7 @@ from simian_army.core.util.clock import SystemClock
 from simian_army.core.util.errors import ConfigError, Conflict, Forbidden, Refused, UsageError
 from simian_army.core.util.printed_commands import Destination, set_destination, simian
 from simian_army.core.util.text import quoted
-from simian_army.platforms.kubernetes.settings import IN_CLUSTER, KUBE_SYSTEM, ClusterSettings, own_namespace
+from simian_army.platforms.kubernetes.api.settings import IN_CLUSTER, KUBE_SYSTEM, ClusterSettings, own_namespace
 from simian_army.terminal.options import DEFAULT_CONFIG, ConfigFile
 from simian_army.terminal.output import command, note, say
 
@@ -186,7 +186,7 @@ def _read_cluster_uid(context: str) -> str:
         Refused: the user may not read the UID.
         PlatformError: the cluster is unreachable.
     """
-    from simian_army.platforms.kubernetes.halts import HaltAnnotations
+    from simian_army.platforms.kubernetes.records.halts import HaltAnnotations
 
     try:
         with closing(HaltAnnotations.connect(ClusterSettings(context=context), SystemClock())) as cluster:
@@ -206,7 +206,7 @@ def _read_cluster_uid(context: str) -> str:
 
 
 def _print_contexts(config: Path) -> None:
-    from simian_army.platforms.kubernetes.auth import context_names
+    from simian_army.platforms.kubernetes.api.auth import context_names
 
     say(f"{config} is a placeholder: it names no cluster, and injects no faults.")
     say("For AWS, run the command again with --aws-region REGION.")

@@ -18,8 +18,8 @@ from simian_army.config.yaml_text import documents
 from simian_army.core.util.errors import UsageError
 from simian_army.core.util.printed_commands import FLEET_NAMESPACE
 from simian_army.core.util.remote_user import remote_user
-from simian_army.platforms.kubernetes.rbac_objects import Account, operator_objects
-from simian_army.platforms.kubernetes.settings import own_namespace
+from simian_army.platforms.kubernetes.api.settings import own_namespace
+from simian_army.platforms.kubernetes.rights.rbac_objects import Account, operator_objects
 from simian_army.terminal.options import DEFAULT_CONFIG, AsJson, ConfigFile
 from simian_army.terminal.output import dump, note
 

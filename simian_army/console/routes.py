@@ -38,7 +38,7 @@ from simian_army.core.util.threads import in_background
 from simian_army.features.gameday.report import read_report
 from simian_army.features.resilience.actions.workload import patch_yaml
 from simian_army.features.resilience.report import page as resilience_page
-from simian_army.platforms.kubernetes.operator_policy import find_policy_problem
+from simian_army.platforms.kubernetes.rights.operator_policy import find_policy_problem
 from simian_army.report import web_page
 from simian_army.report.templating import render
 

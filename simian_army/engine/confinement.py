@@ -11,7 +11,7 @@ from simian_army.core.plugins.protocols import ConfiguredMonkey
 from simian_army.core.util.errors import PlatformError
 from simian_army.core.util.patterns import Scopes
 from simian_army.core.util.values import replace
-from simian_army.platforms.kubernetes.kinds import KINDS, PLATFORM
+from simian_army.platforms.kubernetes.api.kinds import KINDS, PLATFORM
 
 
 def likely_namespace(name: str) -> str:

@@ -144,9 +144,9 @@ def _add_caller(seen: _Seen, held: HeldFault, pod: Target, platform: Platform, c
 def _dependencies(cluster: KubernetesCreatePort, pod: Target, service: str, namespace: str) -> str:
     """Return the dependencies that a pod's workload declares, plus this Service; empty if it cannot declare that."""
     # These imports would slow down every command, also on other platforms.
-    from simian_army.platforms.kubernetes.declared_dependencies import DEPENDENCIES, listed_words
-    from simian_army.platforms.kubernetes.facts import ANNOTATIONS, at
+    from simian_army.platforms.kubernetes.objects.facts import ANNOTATIONS, at
     from simian_army.platforms.kubernetes.service_address import workload_of
+    from simian_army.platforms.kubernetes.services.declared_dependencies import DEPENDENCIES, listed_words
 
     owner = workload_of(pod)
     if not (owner and service):

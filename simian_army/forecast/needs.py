@@ -34,7 +34,7 @@ from simian_army.engine.screen import OPT_IN
 from simian_army.engine.witnesses import check_witnesses
 from simian_army.extensions.restarts.measurable import no_callers_denial, route_denials
 from simian_army.extensions.restarts.plan import eviction_denials, running_callers
-from simian_army.platforms.kubernetes.settings import SANDBOX
+from simian_army.platforms.kubernetes.api.settings import SANDBOX
 from simian_army.safety.blast_radius import BlastRadiusGuard, harmed_targets
 from simian_army.safety.probes.nearest_routes import find_nearest_routes
 

@@ -17,17 +17,17 @@ from simian_army.core.model.targets import OWNER, group_as_target
 from simian_army.core.util.errors import PlatformError
 from simian_army.core.util.text import closest, maybe_quoted, quoted
 from simian_army.measuring.owner_limits import TIMEOUT, TOLERANCE, limits_of_workload
+from simian_army.platforms.kubernetes.api.listing import run_in_parallel
 from simian_army.platforms.kubernetes.counted_workloads import PROGRESS, progress_metric
-from simian_army.platforms.kubernetes.declared_dependencies import (
+from simian_army.platforms.kubernetes.objects.facts import ANNOTATIONS, at
+from simian_army.platforms.kubernetes.platform import Kubernetes
+from simian_army.platforms.kubernetes.service_address import REQUEST, WORKLOAD_KINDS, is_path
+from simian_army.platforms.kubernetes.services.declared_dependencies import (
     DECLARATIONS,
     DEPENDENCIES,
     HOST_AND_PORT,
     listed_words,
 )
-from simian_army.platforms.kubernetes.facts import ANNOTATIONS, at
-from simian_army.platforms.kubernetes.listing import run_in_parallel
-from simian_army.platforms.kubernetes.platform import Kubernetes
-from simian_army.platforms.kubernetes.service_address import REQUEST, WORKLOAD_KINDS, is_path
 
 _WORKLOAD = "the workload"
 _TEMPLATE = "the pod template"

@@ -9,7 +9,7 @@ from simian_army.core.model.measure_options import REQUEST_TIMEOUT
 from simian_army.core.util.durations import parse_duration
 from simian_army.core.util.text import quoted
 from simian_army.core.util.values import Value, replace
-from simian_army.platforms.kubernetes.facts import ANNOTATIONS, at
+from simian_army.platforms.kubernetes.objects.facts import ANNOTATIONS, at
 
 TIMEOUT = "simian-army/timeout"
 TOLERANCE = "simian-army/tolerance"

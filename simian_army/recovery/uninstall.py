@@ -13,10 +13,10 @@ from simian_army.recovery.watchdog.kubernetes_secrets import SecretRecordStore
 from simian_army.recovery.without_ledger import LedgerlessRevert, RevertedFault
 
 if TYPE_CHECKING:
-    from simian_army.platforms.kubernetes.own_objects import OwnObjects
-    from simian_army.platforms.kubernetes.policy_reports import PolicyReports
-    from simian_army.platforms.kubernetes.settings import OwnNames
-    from simian_army.platforms.kubernetes.summary_configmaps import SummaryConfigMaps
+    from simian_army.platforms.kubernetes.api.settings import OwnNames
+    from simian_army.platforms.kubernetes.records.own_objects import OwnObjects
+    from simian_army.platforms.kubernetes.records.policy_reports import PolicyReports
+    from simian_army.platforms.kubernetes.records.summary_configmaps import SummaryConfigMaps
 
 POLL_INTERVAL = 1.0  # seconds
 AGENT_SHARE = 0.3

@@ -145,7 +145,7 @@ def _expect_context(loaded: LoadedConfig, context: str | None) -> None:
 
 
 def _ask_for_context() -> str:
-    from simian_army.platforms.kubernetes.auth import current_context
+    from simian_army.platforms.kubernetes.api.auth import current_context
 
     current = current_context()
     command = shlex.join(["simian", *without_credentials(sys.argv[1:]), "--context", current or CONTEXT])

@@ -13,7 +13,7 @@ from simian_army.core.model.entities import Json, Mark, Target
 from simian_army.core.util.errors import Conflict, Gone, SimianError
 from simian_army.embedded.kube.errors import ApiError
 from simian_army.embedded.kube.patches import json_patch
-from simian_army.platforms.kubernetes import marks
+from simian_army.platforms.kubernetes.records import marks
 
 NOW = datetime(2026, 3, 4, 12, 0, tzinfo=UTC)
 

@@ -15,9 +15,9 @@ from simian_army.core.util.values import replace
 from simian_army.embedded.kube.objects import controller_of, leaving, meta, name_of, space_of, uid_of
 from simian_army.embedded.kube.resources import Resource
 from simian_army.embedded.kube.store import Key
-from simian_army.platforms.kubernetes.kinds import KINDS, MAKERS
+from simian_army.platforms.kubernetes.api.kinds import KINDS, MAKERS
+from simian_army.platforms.kubernetes.api.settings import ClusterSettings
 from simian_army.platforms.kubernetes.platform import Kubernetes
-from simian_army.platforms.kubernetes.settings import ClusterSettings
 from simian_army.testing.diff import FOREIGN_VALUE, change_again
 from simian_army.testing.injector_kubelet import INJECTORS
 from simian_army.testing.kubernetes_objects import NAMESPACE, cluster_objects, copy_as, target_objects

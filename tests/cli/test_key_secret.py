@@ -10,9 +10,9 @@ import pytest
 from simian_army.cli.init import write_key
 from simian_army.core.util.errors import UsageError
 from simian_army.embedded.kube.server import KubeServer
-from simian_army.platforms.kubernetes.own_objects import OwnSecrets
+from simian_army.platforms.kubernetes.api.settings import ClusterSettings
 from simian_army.platforms.kubernetes.platform import Kubernetes
-from simian_army.platforms.kubernetes.settings import ClusterSettings
+from simian_army.platforms.kubernetes.records.own_objects import OwnSecrets
 
 EMPTY = {"apiVersion": "v1", "kind": "Secret", "metadata": {"name": "key", "namespace": "home"}}
 

@@ -13,7 +13,7 @@ from tests.cheap import take_shortcuts
 MODULES = ("tests.crash.dying_agent", "simian_army.platforms.kubernetes.platform", "simian_army.platforms.aws.platform")
 
 take_shortcuts()
-for module in (*MODULES, "simian_army.platforms.kubernetes.transport"):
+for module in (*MODULES, "simian_army.platforms.kubernetes.api.transport"):
     import_module(module)
 for kind in ("fault", "monkey"):
     _ = [plugin.make for plugin in installed(kind).values()]

@@ -10,7 +10,7 @@ import pytest
 
 from simian_army.core.model.entities import Selector
 from simian_army.embedded.kube.server import KubeServer
-from simian_army.platforms.kubernetes.settings import ClusterSettings
+from simian_army.platforms.kubernetes.api.settings import ClusterSettings
 from tests.embedded import probes_apply, probes_objects, probes_requests
 from tests.embedded.kubernetes_api import NODE, ProbedApi
 from tests.platforms.kubernetes.grounds import OpenApi

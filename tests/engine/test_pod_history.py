@@ -19,7 +19,7 @@ from simian_army.engine.evidence.pod_history import WorkloadPods
 from simian_army.engine.evidence.pod_rules import Circumstances, Stop, judge_pods
 from simian_army.engine.evidence.pod_signs import Period
 from simian_army.engine.evidence.pod_watch import PodWatch
-from simian_army.platforms.kubernetes.pod_states import STATE_FIELDS, pod_state
+from simian_army.platforms.kubernetes.objects.pod_states import STATE_FIELDS, pod_state
 from tests.engine.fakes import FakeClock, FakeLedger, context_of
 from tests.safety.scenes import node
 

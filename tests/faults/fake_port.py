@@ -15,7 +15,7 @@ from simian_army.core.plugins.discovery import installed
 from simian_army.core.plugins.ports.kubernetes import ExtensionService, ProxyPodSettings
 from simian_army.core.util.errors import Conflict, SimianError
 from simian_army.embedded.kube.patches import json_patch
-from simian_army.platforms.kubernetes.facts import facts_of
+from simian_army.platforms.kubernetes.objects.facts import facts_of
 from simian_army.testing import FakeClock, OnePort
 from tests.marks import signed
 

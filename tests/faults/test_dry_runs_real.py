@@ -17,8 +17,8 @@ from simian_army.faults.kubernetes.latency.dependency_latency import DependencyL
 from simian_army.faults.kubernetes.latency.service_latency import ServiceLatency
 from simian_army.faults.kubernetes.network_partition.network_partition import NetworkPartition
 from simian_army.faults.kubernetes.pod_failure import PodFailure
+from simian_army.platforms.kubernetes.api.settings import ClusterSettings
 from simian_army.platforms.kubernetes.platform import Kubernetes
-from simian_army.platforms.kubernetes.settings import ClusterSettings
 from tools.cluster.plane import Cluster
 from tools.cluster.waiting import until
 

@@ -18,9 +18,9 @@ from simian_army.faults.kubernetes.config_fault import ConfigFault
 from simian_army.faults.kubernetes.pod_failure import MISSING_IMAGE, PodFailure
 from simian_army.faults.kubernetes.route_fault.route_fault import RouteFault
 from simian_army.faults.kubernetes.scale_down import ScaleDown
-from simian_army.platforms.kubernetes.kinds import find_kind
+from simian_army.platforms.kubernetes.api.kinds import find_kind
+from simian_army.platforms.kubernetes.api.settings import ClusterSettings
 from simian_army.platforms.kubernetes.platform import Kubernetes
-from simian_army.platforms.kubernetes.settings import ClusterSettings
 from tests.faults.fake_port import sign
 from tests.faults.routes import ROUTED, http_route, traffic_policy, virtual_service
 from tools.cluster.mesh import create_in, mesh_resources

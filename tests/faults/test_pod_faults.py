@@ -15,7 +15,7 @@ from simian_army.core.plugins.ports.kubernetes import CommandResult
 from simian_army.core.util.errors import Conflict, Refused, Unknown
 from simian_army.faults.kubernetes.pod_failure import MISSING_IMAGE
 from simian_army.faults.kubernetes.run_command import RunCommand
-from simian_army.platforms.kubernetes.pod_states import containers_of
+from simian_army.platforms.kubernetes.objects.pod_states import containers_of
 from simian_army.testing import KubernetesWorld
 from tests.faults.fake_port import FakePort
 

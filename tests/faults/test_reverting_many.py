@@ -13,7 +13,7 @@ from simian_army.core.util.errors import Forbidden, SimianError
 from simian_army.faults.aws.instance_stop import InstanceStop
 from simian_army.faults.kubernetes.node_cordon import NodeCordon
 from simian_army.faults.toxiproxy.proxy_latency import ProxyLatency
-from simian_army.platforms.kubernetes import batch
+from simian_army.platforms.kubernetes.api import batch
 from simian_army.testing import CloudWorld, FakeClock, FaultHarness, KubernetesWorld, LinkWorld, World
 from simian_army.testing.diff import fields_of
 from tests.faults.fake_port import FakePort

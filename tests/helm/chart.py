@@ -14,7 +14,7 @@ import yaml
 
 from simian_army.actions.rbac import RbacRequest, manifests
 from simian_army.app.context import read_config
-from simian_army.platforms.kubernetes.rbac_objects import Account
+from simian_army.platforms.kubernetes.rights.rbac_objects import Account
 
 if TYPE_CHECKING:
     from collections.abc import Sequence

@@ -17,7 +17,7 @@ from simian_army.app.watchdog_process import run_watchdog
 from simian_army.config.compared_settings import compared_settings
 from simian_army.core.events.event import AuditEvent, Phase
 from simian_army.faults.kubernetes.latency.proxy_pods import READY_WITHIN
-from simian_army.platforms.kubernetes.kinds import find_kind
+from simian_army.platforms.kubernetes.api.kinds import find_kind
 from simian_army.recovery.watchdog.service import WatchdogService
 from tests.helm.chart import FULL, HOME, WHO, Atom, Obj, granted, of_kind, refused, unused
 from tools.cluster import world

@@ -19,7 +19,7 @@ from simian_army.app.halt_sources import halt_file
 from simian_army.cli.commands import app
 from simian_army.core.model.resilience.settings import PYTHON_IMAGE
 from simian_army.core.plugins.ports.kubernetes import HOG_IMAGE, TOXIPROXY
-from simian_army.platforms.kubernetes.rbac_objects import Account
+from simian_army.platforms.kubernetes.rights.rbac_objects import Account
 from simian_army.scheduler.working_days import Rate
 from tests.docs import guides
 from tests.helm.chart import CHART, FULL, HOME, KEY, RELEASE, Helm, config_of, granted, halting, of_kind

@@ -15,9 +15,9 @@ from simian_army.app.platforms import connect
 from simian_army.core.util.clock import SystemClock
 from simian_army.core.util.errors import Forbidden
 from simian_army.core.util.values import replace
-from simian_army.platforms.kubernetes.kinds import CONFIGMAP
-from simian_army.platforms.kubernetes.request import Call
-from simian_army.platforms.kubernetes.summary_configmaps import SummaryConfigMaps
+from simian_army.platforms.kubernetes.api.kinds import CONFIGMAP
+from simian_army.platforms.kubernetes.api.request import Call
+from simian_army.platforms.kubernetes.records.summary_configmaps import SummaryConfigMaps
 from tests.helm.chart import FULL, HOME, WHO, Helm
 from tests.helm.shop import RBAC, SPACE, Shop
 from tools.cluster.plane import Cluster

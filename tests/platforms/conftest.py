@@ -10,7 +10,7 @@ import pytest
 from simian_army.embedded.aws import CloudServer
 from simian_army.embedded.kube.server import KubeServer
 from simian_army.embedded.toxiproxy.server import ToxiServer
-from simian_army.platforms.kubernetes.settings import ClusterSettings
+from simian_army.platforms.kubernetes.api.settings import ClusterSettings
 from tests.platforms.aws.world import World, quick_botocore
 from tests.platforms.kubernetes.grounds import Ground, OpenApi
 from tools.cluster.links import Links

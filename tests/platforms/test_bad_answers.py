@@ -33,10 +33,10 @@ from simian_army.faults.kubernetes.node_cordon import NodeCordon
 from simian_army.faults.toxiproxy.proxy_latency import ProxyLatency
 from simian_army.platforms.aws.denials import StaleCredentials
 from simian_army.platforms.aws.request import Call, error_of
-from simian_army.platforms.kubernetes import kinds
-from simian_army.platforms.kubernetes.errors import ForbiddenByRbac
+from simian_army.platforms.kubernetes.api import kinds
+from simian_army.platforms.kubernetes.api.errors import ForbiddenByRbac
+from simian_army.platforms.kubernetes.api.request import Call as KubernetesCall
 from simian_army.platforms.kubernetes.platform import Kubernetes
-from simian_army.platforms.kubernetes.request import Call as KubernetesCall
 from simian_army.testing import FakeClock
 from tests.platforms.aws import stub as aws
 from tests.platforms.aws import world

@@ -5,8 +5,8 @@ from __future__ import annotations
 from unittest.mock import create_autospec
 
 from simian_army.core.fault_options import FaultKinds
-from simian_army.platforms.kubernetes.own_objects import OwnObjects
-from simian_army.platforms.kubernetes.settings import OwnNames
+from simian_army.platforms.kubernetes.api.settings import OwnNames
+from simian_army.platforms.kubernetes.records.own_objects import OwnObjects
 from simian_army.recovery.uninstall import Uninstaller
 from simian_army.recovery.watchdog.kubernetes_secrets import SecretRecordStore
 from simian_army.recovery.watchdog.record import SignedRecords

@@ -23,7 +23,7 @@ from simian_army.core.events.payloads.faults import RestartData
 from simian_army.core.events.payloads.results import OutcomeData, ResilienceData
 from simian_army.features.gameday.objects.status import as_json, status_in
 from simian_army.judge.losses.history_file import HistoryFile
-from simian_army.platforms.kubernetes.game_days import GameDayObject
+from simian_army.platforms.kubernetes.records.game_days import GameDayObject
 from simian_army.results.fleet.namespace_summary import decode_summary
 from simian_army.results.resilience.published import parse_summary
 from tests.released.crashed_agent import put_ledger

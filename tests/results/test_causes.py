@@ -20,10 +20,10 @@ from simian_army.core.model.server_clock import ServerDate
 from simian_army.engine.evidence.diagnosis import find_problems
 from simian_army.engine.evidence.pod_exits import Injection
 from simian_army.engine.evidence.pod_history import WorkloadPods
-from simian_army.platforms.kubernetes import warning_events
-from simian_army.platforms.kubernetes.object_events import REPORTER
-from simian_army.platforms.kubernetes.pod_feeds import PodFeeds
-from simian_army.platforms.kubernetes.pod_states import STATE_FIELDS, pod_state
+from simian_army.platforms.kubernetes.objects.pod_states import STATE_FIELDS, pod_state
+from simian_army.platforms.kubernetes.pods import warning_events
+from simian_army.platforms.kubernetes.pods.pod_feeds import PodFeeds
+from simian_army.platforms.kubernetes.records.object_events import REPORTER
 from simian_army.results.base.advice import to_record_cause
 from simian_army.results.explain.cause_advice import advice_for
 from simian_army.results.explain.outcomes import outcome_data

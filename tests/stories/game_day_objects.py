@@ -17,8 +17,8 @@ from simian_army.config.gameday_crd import definition
 from simian_army.embedded.kube.request import Request
 from simian_army.features.gameday.objects import controller
 from simian_army.features.gameday.objects.build import game_day_controller
-from simian_army.platforms.kubernetes.game_days import ORDER
-from simian_army.platforms.kubernetes.kinds import GAME_DAY
+from simian_army.platforms.kubernetes.api.kinds import GAME_DAY
+from simian_army.platforms.kubernetes.records.game_days import ORDER
 from tests.stories.shop import EVICT_PODS, Clock, Json, Shop, monkey, running_agent
 from tools.cluster.waiting import until
 

@@ -8,7 +8,7 @@ from functools import partial
 
 import yaml
 
-from simian_army.platforms.kubernetes.kinds import CRD, Kind, find_kind
+from simian_army.platforms.kubernetes.api.kinds import CRD, Kind, find_kind
 from tools.cluster import build
 from tools.cluster.api import Api, ApiSaidError, Obj
 from tools.cluster.plane import Cluster

@@ -22,14 +22,14 @@ from simian_army.core.util.text import counted, join_first
 from simian_army.engine.check import allows_fault
 from simian_army.measuring.annotation_problems import find_ignored_keys, find_invalid_dependencies
 from simian_army.measuring.owner_limits import DEFAULT_TIMEOUT, TIMEOUT, TOLERANCE, limits_of_workload
+from simian_army.platforms.kubernetes.api.listing import run_in_parallel
 from simian_army.platforms.kubernetes.counted_workloads import (
     PROGRESS,
     CountedWorkload,
     progress_metric,
     read_counted_workloads,
 )
-from simian_army.platforms.kubernetes.facts import at
-from simian_army.platforms.kubernetes.listing import run_in_parallel
+from simian_army.platforms.kubernetes.objects.facts import at
 from simian_army.platforms.kubernetes.platform import Kubernetes
 from simian_army.platforms.kubernetes.service_address import (
     INVALID_REQUEST,

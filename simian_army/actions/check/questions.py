@@ -30,7 +30,7 @@ from simian_army.core.util.text import join_first, span
 from simian_army.engine.screen import screen_targets
 from simian_army.engine.select import pace_of
 from simian_army.monkeys.conformity import ConformityMonkey
-from simian_army.platforms.kubernetes.permissions import is_powerful
+from simian_army.platforms.kubernetes.rights.permissions import is_powerful
 from simian_army.scheduler.calendars.blackout_windows import covering_windows, free_from_all
 from simian_army.scheduler.calendars.holidays import LEAP_YEAR, holidays_of_parts
 from simian_army.scheduler.windows import WEEKDAYS

@@ -17,7 +17,7 @@ from simian_army.core.util.clock import Clock
 from simian_army.core.util.errors import Conflict, Gone
 
 if TYPE_CHECKING:
-    from simian_army.platforms.kubernetes.own_objects import OwnLease
+    from simian_army.platforms.kubernetes.records.own_objects import OwnLease
 
 LONGEST = 60.0
 """The longest Lease duration that the configuration allows, in seconds.

@@ -12,7 +12,7 @@ from simian_army.app.context import Context
 from simian_army.core.model.entities import Target
 from simian_army.core.model.resilience.overlaps import Footprint
 from simian_army.core.plugins.ports.kubernetes import KubernetesResiliencePort
-from simian_army.platforms.kubernetes.footprint import read_footprint
+from simian_army.platforms.kubernetes.workloads.footprint import read_footprint
 from simian_army.results.fleet.latest_results import read_test_results
 
 _CACHE_SECONDS = 30.0

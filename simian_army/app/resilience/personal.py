@@ -24,8 +24,8 @@ from simian_army.core.util.clock import SystemClock
 from simian_army.core.util.errors import ConfigError, Forbidden, Refused, UsageError
 from simian_army.core.util.files import lock_file, replace_file
 from simian_army.core.util.values import Value
-from simian_army.platforms.kubernetes.halts import HaltAnnotations
-from simian_army.platforms.kubernetes.settings import IN_CLUSTER, KUBE_SYSTEM, ClusterSettings
+from simian_army.platforms.kubernetes.api.settings import IN_CLUSTER, KUBE_SYSTEM, ClusterSettings
+from simian_army.platforms.kubernetes.records.halts import HaltAnnotations
 
 CONFIG = "simian.yaml"
 KEY = "simian.key"

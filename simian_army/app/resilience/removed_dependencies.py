@@ -16,14 +16,14 @@ from simian_army.core.model.tested_workloads import REVISION
 from simian_army.core.util.errors import Forbidden, PlatformError
 from simian_army.core.util.grouping import group_by
 from simian_army.core.util.values import Value
-from simian_army.platforms.kubernetes.declared_dependencies import declared_dependencies
-from simian_army.platforms.kubernetes.facts import ANNOTATIONS, at
-from simian_army.platforms.kubernetes.kinds import SERVICE
-from simian_army.platforms.kubernetes.listing import ObjectLists, run_in_parallel
-from simian_army.platforms.kubernetes.pod_settings import used_config_maps
-from simian_army.platforms.kubernetes.references import MAX_CONFIG_MAPS, find_references
-from simian_army.platforms.kubernetes.request import FEW, Call
-from simian_army.platforms.kubernetes.service_names import ServiceName
+from simian_army.platforms.kubernetes.api.kinds import SERVICE
+from simian_army.platforms.kubernetes.api.listing import ObjectLists, run_in_parallel
+from simian_army.platforms.kubernetes.api.request import FEW, Call
+from simian_army.platforms.kubernetes.objects.facts import ANNOTATIONS, at
+from simian_army.platforms.kubernetes.objects.pod_settings import used_config_maps
+from simian_army.platforms.kubernetes.services.declared_dependencies import declared_dependencies
+from simian_army.platforms.kubernetes.services.references import MAX_CONFIG_MAPS, find_references
+from simian_army.platforms.kubernetes.services.service_names import ServiceName
 from simian_army.results.resilience.history import PastTest, WorkloadTests
 
 if TYPE_CHECKING:

@@ -15,8 +15,8 @@ from simian_army.core.util.errors import Forbidden
 from simian_army.core.util.values import replace
 from simian_army.engine.context import EngineContext
 from simian_army.monkeys.resilience.exemptions import exempt_weaknesses
-from simian_army.platforms.kubernetes.facts import ANNOTATIONS
-from simian_army.platforms.kubernetes.kinds import ARGO_ROLLOUT
+from simian_army.platforms.kubernetes.api.kinds import ARGO_ROLLOUT
+from simian_army.platforms.kubernetes.objects.facts import ANNOTATIONS
 from simian_army.results.fleet.coverage import proves_resilience, why_outdated
 from simian_army.results.resilience.history import WorkloadTests, read_tests
 from simian_army.results.resilience.published import ANNOTATION, PublishedTest, left_open, parse_summary

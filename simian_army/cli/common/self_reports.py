@@ -13,7 +13,7 @@ from simian_army.core.model.entities import Json, Target
 from simian_army.core.model.targets import NamedScope
 from simian_army.core.util.errors import PlatformError
 from simian_army.core.util.values import Value
-from simian_army.platforms.kubernetes.kinds import PLATFORM
+from simian_army.platforms.kubernetes.api.kinds import PLATFORM
 from simian_army.results.resilience.self_reports import CAVEAT, TITLE, SelfReport
 from simian_army.terminal import output
 

@@ -7,7 +7,7 @@ import shlex
 from string import Template
 
 from simian_army.core.util.values import Value
-from simian_army.platforms.kubernetes.settings import IN_CLUSTER
+from simian_army.platforms.kubernetes.api.settings import IN_CLUSTER
 
 COMMENT_COLUMN = 26
 """The width of a platform's settings in the templates, which aligns their comments with the others."""

@@ -6,7 +6,7 @@ from simian_army.actions.allowlist import require_allowed
 from simian_army.cli.commands import app
 from simian_army.core.model.restricted_operators import TICKET_COMMAND
 from simian_army.core.util.remote_user import RemoteUser, set_remote_user
-from simian_army.platforms.kubernetes.operator_policy import find_policy_problem
+from simian_army.platforms.kubernetes.rights.operator_policy import find_policy_problem
 from simian_army.terminal import output
 
 

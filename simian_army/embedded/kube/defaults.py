@@ -7,7 +7,7 @@ from typing import Any
 
 from simian_army.embedded.kube.objects import Json, meta, name_of, put, spec_of, status_of
 from simian_army.embedded.kube.resources import Resource, defined
-from simian_army.platforms.kubernetes.server_defaults import fill_defaults
+from simian_army.platforms.kubernetes.manifests.server_defaults import fill_defaults
 
 TOLERATED = [
     {"key": f"node.kubernetes.io/{key}", "operator": "Exists", "effect": "NoExecute", "tolerationSeconds": 300}

@@ -22,7 +22,7 @@ from simian_army.embedded.kube.objects import (
 from simian_army.embedded.kube.resources import BUDGET, POD
 from simian_army.embedded.kube.selectors import compile_selector
 from simian_army.embedded.kube.store import Key
-from simian_army.platforms.kubernetes.disruption_budgets import has_number, healthy_pods_needed
+from simian_army.platforms.kubernetes.workloads.disruption_budgets import has_number, healthy_pods_needed
 
 REFUSED = "Cannot evict pod as it would violate the pod's disruption budget."
 SEVERAL_BUDGETS = "This pod has more than one PodDisruptionBudget, which the eviction subresource does not support."

@@ -22,7 +22,7 @@ from simian_army.embedded.kube.objects import Json, condition, leaving, put, spe
 from simian_army.embedded.kube.resources import POD
 from simian_army.embedded.kube.store import Key
 from simian_army.embedded.resilience.demo_server import DemoServer
-from simian_army.platforms.kubernetes.facts import at, items_at
+from simian_army.platforms.kubernetes.objects.facts import at, items_at
 
 SYNC_EVERY = 0.02  # seconds
 LOG_LINES = 1000

@@ -18,7 +18,7 @@ from simian_army.engine.confinement import confine_search
 from simian_army.engine.conformity.history import add_history
 from simian_army.engine.context import EngineContext
 from simian_army.engine.screen import screen_targets
-from simian_army.platforms.kubernetes.manifests import Manifest, find_in_manifests, find_unchecked_owners
+from simian_army.platforms.kubernetes.manifests.manifests import Manifest, find_in_manifests, find_unchecked_owners
 from simian_army.results.fleet.coverage import Coverage
 
 KUBERNETES = "kubernetes"

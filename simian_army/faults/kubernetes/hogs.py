@@ -18,7 +18,7 @@ from simian_army.faults.kubernetes.common.created_object import CreatedObject
 from simian_army.faults.kubernetes.common.objects import read_pod
 from simian_army.faults.kubernetes.common.pods import USER, is_ready, pod_user, pods_on_nodes
 from simian_army.faults.pass_criteria import pressure
-from simian_army.platforms.kubernetes.pod_states import waiting_reason
+from simian_army.platforms.kubernetes.objects.pod_states import waiting_reason
 
 SHELL = ("/bin/sh", "-c")
 

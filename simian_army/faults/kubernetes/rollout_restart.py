@@ -12,8 +12,8 @@ from simian_army.faults.kubernetes.common.base import MomentaryFault, allow
 from simian_army.faults.kubernetes.common.objects import read_target, set_value, value_at
 from simian_army.faults.kubernetes.common.pods import pods_of_workload
 from simian_army.faults.pass_criteria import pod_loss
-from simian_army.platforms.kubernetes.marks import same_version
-from simian_army.platforms.kubernetes.subjects import RESTARTED, RESTARTED_REVISION, restarted_revision
+from simian_army.platforms.kubernetes.objects.subjects import RESTARTED, RESTARTED_REVISION, restarted_revision
+from simian_army.platforms.kubernetes.records.marks import same_version
 
 _ANNOTATION = ("spec", "template", "metadata", "annotations", RESTARTED)
 _REVISION = ("metadata", "annotations", RESTARTED_REVISION)

@@ -27,8 +27,8 @@ from simian_army.features.gameday.alert_watch import AlertWatch
 from simian_army.features.gameday.monitor import SteadyStateMonitor
 from simian_army.features.gameday.running_steps import AlertWatches, SteadyStates
 from simian_army.measuring.sampling import SteadyStateRecord
-from simian_army.platforms.kubernetes.callers import CallerSearch
-from simian_army.platforms.kubernetes.pod_feeds import PodFeeds
+from simian_army.platforms.kubernetes.callers.callers import CallerSearch
+from simian_army.platforms.kubernetes.pods.pod_feeds import PodFeeds
 from simian_army.results.base.measurements import Measure
 from simian_army.results.base.run_record import FaultRecord
 from simian_army.results.runs.alerts import ExpectedAlert

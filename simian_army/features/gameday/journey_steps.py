@@ -41,8 +41,8 @@ from simian_army.features.gameday.journey_needs import JourneyNeeds
 from simian_army.features.gameday.rehearsal import Rehearsal
 from simian_army.features.gameday.suggested_steps import SuggestedStep
 from simian_army.forecast.needs import as_if_labelled
+from simian_army.platforms.kubernetes.api.settings import SANDBOX
 from simian_army.platforms.kubernetes.service_address import find_address
-from simian_army.platforms.kubernetes.settings import SANDBOX
 from simian_army.results.base.phrases import short_names
 from simian_army.results.base.result import ANY
 from simian_army.results.fleet.journey_table import JourneyTable

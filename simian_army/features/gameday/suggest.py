@@ -40,7 +40,7 @@ from simian_army.features.gameday.suggested_steps import (
     possible_steps,
 )
 from simian_army.forecast.why import MonkeyAnswer, WhyReport
-from simian_army.platforms.kubernetes.facts import uses
+from simian_army.platforms.kubernetes.objects.facts import uses
 from simian_army.results.base.result import REFUSED, qualified
 from simian_army.safety.budget import BudgetGuard
 from simian_army.safety.halt import HaltGuard

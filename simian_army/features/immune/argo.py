@@ -34,7 +34,7 @@ from simian_army.features.immune.rollback import (
     template_of,
 )
 from simian_army.features.immune.rollouts import Rollout
-from simian_army.platforms.kubernetes.facts import at, items_at
+from simian_army.platforms.kubernetes.objects.facts import at, items_at
 from simian_army.platforms.kubernetes.platform import Kubernetes
 
 CONTROLLER_WAIT = 10.0

@@ -7,7 +7,7 @@ from simian_army.core.model.entities import Json
 from simian_army.core.util.errors import SimianError
 from simian_army.features.immune.argo import check_is_newest, is_under_way
 from simian_army.features.immune.rollouts import Rollout
-from simian_army.platforms.kubernetes.facts import at, items_at
+from simian_army.platforms.kubernetes.objects.facts import at, items_at
 from simian_army.platforms.kubernetes.platform import Kubernetes
 
 _WITHOUT_TRAFFIC = frozenset({"pause", "analysis", "setCanaryScale"})

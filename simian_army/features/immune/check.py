@@ -13,7 +13,7 @@ from simian_army.core.util.text import join_first, span
 from simian_army.features.immune.build import rollout_settings
 from simian_army.features.immune.rollback import OPT_IN, has_opted_in
 from simian_army.features.immune.rollouts import RolloutSteadyState, steady_state_for, workloads_to_watch
-from simian_army.platforms.kubernetes.kinds import find_kind
+from simian_army.platforms.kubernetes.api.kinds import find_kind
 
 if TYPE_CHECKING:
     from simian_army.app.build import App

@@ -12,7 +12,7 @@ from simian_army.core.model.entities import Json
 from simian_army.core.util.errors import PlatformError, Refused
 from simian_army.core.util.text import join_first, one_line
 from simian_army.faults.kubernetes.common.objects import value_at
-from simian_army.platforms.kubernetes.facts import at, items_at
+from simian_army.platforms.kubernetes.objects.facts import at, items_at
 from simian_army.platforms.kubernetes.platform import Kubernetes
 
 LAST_APPLIED = "kubectl.kubernetes.io/last-applied-configuration"

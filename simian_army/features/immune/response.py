@@ -25,8 +25,8 @@ from simian_army.features.immune.hook import Hook
 from simian_army.features.immune.rollback import OPT_IN, RollbackAction, check_is_newest, has_opted_in, prepare_rollback
 from simian_army.features.immune.rollouts import Rollout
 from simian_army.features.immune.watch import Watch
-from simian_army.platforms.kubernetes.facts import at, items_at
-from simian_army.platforms.kubernetes.kinds import find_kind
+from simian_army.platforms.kubernetes.api.kinds import find_kind
+from simian_army.platforms.kubernetes.objects.facts import at, items_at
 from simian_army.platforms.kubernetes.platform import Kubernetes
 from simian_army.results.base.run_record import FAULT_PHASES
 from simian_army.safety.opt_in import find_opt_out

@@ -13,7 +13,7 @@ from simian_army.faults.kubernetes.common.field_owners import restore_all_owners
 from simian_army.faults.kubernetes.common.objects import set_value, value_at
 from simian_army.features.immune.leftovers import LAST_APPLIED, check_rollback
 from simian_army.features.immune.rollouts import Rollout
-from simian_army.platforms.kubernetes.facts import at
+from simian_army.platforms.kubernetes.objects.facts import at
 from simian_army.platforms.kubernetes.platform import Kubernetes
 
 OPT_IN = "simian-army/rollback"

@@ -18,7 +18,7 @@ from simian_army.core.util.values import Value
 from simian_army.engine.conformity.pod_monkeys import matcher_of
 from simian_army.engine.context import EngineContext
 from simian_army.engine.screen import screen_targets
-from simian_army.platforms.kubernetes.facts import at, items_at
+from simian_army.platforms.kubernetes.objects.facts import at, items_at
 from simian_army.platforms.kubernetes.platform import Kubernetes
 from simian_army.results.base.measurements import Measure
 from simian_army.safety.opt_in import find_opt_out

@@ -57,7 +57,7 @@ from simian_army.features.resilience.runner import Runner
 from simian_army.features.resilience.running.overlaps import ATTENDED_PATIENCE, SCHEDULED_PATIENCE, Overlaps
 from simian_army.features.resilience.selection import check_events
 from simian_army.monkeys.resilience.exemptions import exempt_weaknesses
-from simian_army.platforms.kubernetes.declared_dependencies import HOST_AND_PORT
+from simian_army.platforms.kubernetes.services.declared_dependencies import HOST_AND_PORT
 
 
 class ResilienceTests(ResiliencePod):

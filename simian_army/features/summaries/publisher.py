@@ -32,7 +32,7 @@ from simian_army.results.fleet.workload_view import FleetRecords, view_workload
 from simian_army.safety.halts.reader import SourceAnswer
 
 if TYPE_CHECKING:
-    from simian_army.platforms.kubernetes.summary_configmaps import SummaryConfigMaps
+    from simian_army.platforms.kubernetes.records.summary_configmaps import SummaryConfigMaps
 
 REFRESH = 300.0
 """Seconds between searches for each monkey's workloads, and between checks for ConfigMaps that a tenant has changed.

@@ -12,17 +12,17 @@ from simian_army.core.model.entities import Identity, Json, Target
 from simian_army.core.util.clock import Clock
 from simian_army.core.util.errors import Conflict, Forbidden, Gone, PlatformError, Refused, SimianError, Unknown
 from simian_army.core.util.values import Value, replace
-from simian_army.platforms.kubernetes import batch
-from simian_army.platforms.kubernetes.cached_lists import CachedLists, Objects
-from simian_army.platforms.kubernetes.client import KubernetesClient
-from simian_army.platforms.kubernetes.errors import decode_object
-from simian_army.platforms.kubernetes.finder import Finder
-from simian_army.platforms.kubernetes.kinds import PLATFORM, find_kind
-from simian_army.platforms.kubernetes.nodes import NodeZones
-from simian_army.platforms.kubernetes.request import Call
-from simian_army.platforms.kubernetes.settings import ClusterSettings
-from simian_army.platforms.kubernetes.target_reads import CheckedPods
-from simian_army.platforms.kubernetes.webhooks import WebhookServices
+from simian_army.platforms.kubernetes.api import batch
+from simian_army.platforms.kubernetes.api.cached_lists import CachedLists, Objects
+from simian_army.platforms.kubernetes.api.client import KubernetesClient
+from simian_army.platforms.kubernetes.api.errors import decode_object
+from simian_army.platforms.kubernetes.api.kinds import PLATFORM, find_kind
+from simian_army.platforms.kubernetes.api.request import Call
+from simian_army.platforms.kubernetes.api.settings import ClusterSettings
+from simian_army.platforms.kubernetes.objects.nodes import NodeZones
+from simian_army.platforms.kubernetes.objects.target_reads import CheckedPods
+from simian_army.platforms.kubernetes.services.webhooks import WebhookServices
+from simian_army.platforms.kubernetes.workloads.finder import Finder
 
 DRY_RUN = (("dryRun", "All"),)
 """The query string for a server-side dry run."""

@@ -15,11 +15,11 @@ from simian_army.core.model.targets import group_as_target
 from simian_army.core.util.errors import PlatformError
 from simian_army.core.util.grouping import group_by
 from simian_army.core.util.values import Value, replace
-from simian_army.platforms.kubernetes.facts import ANNOTATIONS, at, items_at
-from simian_army.platforms.kubernetes.listing import run_in_parallel
+from simian_army.platforms.kubernetes.api.listing import run_in_parallel
+from simian_army.platforms.kubernetes.objects.facts import ANNOTATIONS, at, items_at
 from simian_army.platforms.kubernetes.platform import Kubernetes
 from simian_army.platforms.kubernetes.service_address import workload_of
-from simian_army.platforms.kubernetes.service_backends import Backend, match_services, read_endpoints
+from simian_army.platforms.kubernetes.services.service_backends import Backend, match_services, read_endpoints
 
 PROGRESS = "simian-army/progress"
 """The annotation that names a counter of a workload's pods. It can be set on the workload or its pod template."""

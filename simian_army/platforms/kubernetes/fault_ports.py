@@ -14,14 +14,14 @@ from simian_army.core.model.resilience.settings import ResilienceSettings
 from simian_army.core.plugins.ports.kubernetes import CommandResult, ExtensionService, ProxyPodSettings
 from simian_army.core.util.errors import Forbidden, Lacking
 from simian_army.core.util.values import replace
-from simian_army.platforms.kubernetes import marks as kubernetes_marks
-from simian_army.platforms.kubernetes.checks import Checks
-from simian_army.platforms.kubernetes.cluster_addresses import inside_addresses
+from simian_army.platforms.kubernetes.api.kinds import find_kind
+from simian_army.platforms.kubernetes.api.request import Call
 from simian_army.platforms.kubernetes.cluster_objects import DRY_RUN, ClusterObjects, patch_call
-from simian_army.platforms.kubernetes.kinds import find_kind
-from simian_army.platforms.kubernetes.own_objects import OwnSecrets
-from simian_army.platforms.kubernetes.pod_reads import PodReads
-from simian_army.platforms.kubernetes.request import Call
+from simian_army.platforms.kubernetes.objects.cluster_addresses import inside_addresses
+from simian_army.platforms.kubernetes.pods.pod_reads import PodReads
+from simian_army.platforms.kubernetes.records import marks as kubernetes_marks
+from simian_army.platforms.kubernetes.records.own_objects import OwnSecrets
+from simian_army.platforms.kubernetes.rights.checks import Checks
 
 NO_EXEC = (
     "running commands in containers is disabled; set platforms.kubernetes.exec: true, and grant access to pods/exec "
@@ -111,7 +111,7 @@ class FaultPorts(ClusterObjects):
             raise Lacking(NO_EXEC)
 
     def run(self, target: Target, container: str, argv: Sequence[str], seconds: float) -> CommandResult:
-        from simian_army.platforms.kubernetes.exec import run
+        from simian_army.platforms.kubernetes.api.exec import run
 
         self.check_exec_enabled()
         return run(self.client, target, container, argv, seconds)

@@ -20,35 +20,35 @@ from simian_army.core.util.patterns import Scopes
 from simian_army.core.util.printed_commands import how_to_grant
 from simian_army.core.util.text import join_first
 from simian_army.core.util.values import replace
-from simian_army.platforms.kubernetes import marks as kubernetes_marks
-from simian_army.platforms.kubernetes.auth import login
-from simian_army.platforms.kubernetes.cached_lists import CachedLists
-from simian_army.platforms.kubernetes.checks import Checks
-from simian_army.platforms.kubernetes.client import KubernetesClient
-from simian_army.platforms.kubernetes.discovery import Catalog
-from simian_army.platforms.kubernetes.errors import decode_object
-from simian_army.platforms.kubernetes.facts import facts_of
+from simian_army.platforms.kubernetes.api.auth import login
+from simian_army.platforms.kubernetes.api.cached_lists import CachedLists
+from simian_army.platforms.kubernetes.api.client import KubernetesClient
+from simian_army.platforms.kubernetes.api.discovery import Catalog
+from simian_army.platforms.kubernetes.api.errors import decode_object
+from simian_army.platforms.kubernetes.api.kinds import NAMESPACE, NODE, find_kind
+from simian_army.platforms.kubernetes.api.listing import ObjectLists
+from simian_army.platforms.kubernetes.api.metadata import Entry, MetadataParser, parse_metadata
+from simian_army.platforms.kubernetes.api.request import Call
+from simian_army.platforms.kubernetes.api.settings import IN_CLUSTER, ClusterSettings
+from simian_army.platforms.kubernetes.api.snapshot import Snapshot
 from simian_army.platforms.kubernetes.fault_ports import NO_EXEC, NO_INJECTOR, NO_SIDECAR, FaultPorts
-from simian_army.platforms.kubernetes.finder import Finder, make_target
-from simian_army.platforms.kubernetes.health import read_health
-from simian_army.platforms.kubernetes.kinds import NAMESPACE, NODE, find_kind
-from simian_army.platforms.kubernetes.listing import ObjectLists
-from simian_army.platforms.kubernetes.metadata import Entry, MetadataParser, parse_metadata
-from simian_army.platforms.kubernetes.nodes import NodeZones
-from simian_army.platforms.kubernetes.object_events import write_event
-from simian_army.platforms.kubernetes.owners import template_labels, with_template
-from simian_army.platforms.kubernetes.permissions import EXEC, RUNS_OUR_IMAGE, needs_of
-from simian_army.platforms.kubernetes.policy_reports import PolicyReports
-from simian_army.platforms.kubernetes.policy_violations import PolicyResults
-from simian_army.platforms.kubernetes.request import Call
-from simian_army.platforms.kubernetes.settings import IN_CLUSTER, ClusterSettings
-from simian_army.platforms.kubernetes.snapshot import Snapshot
-from simian_army.platforms.kubernetes.subjects import subject_facts
-from simian_army.platforms.kubernetes.summary_configmaps import SummaryConfigMaps
-from simian_army.platforms.kubernetes.survey import survey
-from simian_army.platforms.kubernetes.target_reads import TargetReads
-from simian_army.platforms.kubernetes.webhooks import WebhookServices
-from simian_army.platforms.kubernetes.zonal_shifts import with_shifted_pods
+from simian_army.platforms.kubernetes.objects.facts import facts_of
+from simian_army.platforms.kubernetes.objects.nodes import NodeZones
+from simian_army.platforms.kubernetes.objects.owners import template_labels, with_template
+from simian_army.platforms.kubernetes.objects.subjects import subject_facts
+from simian_army.platforms.kubernetes.objects.target_reads import TargetReads
+from simian_army.platforms.kubernetes.objects.zonal_shifts import with_shifted_pods
+from simian_army.platforms.kubernetes.records import marks as kubernetes_marks
+from simian_army.platforms.kubernetes.records.object_events import write_event
+from simian_army.platforms.kubernetes.records.policy_reports import PolicyReports
+from simian_army.platforms.kubernetes.records.policy_violations import PolicyResults
+from simian_army.platforms.kubernetes.records.summary_configmaps import SummaryConfigMaps
+from simian_army.platforms.kubernetes.rights.checks import Checks
+from simian_army.platforms.kubernetes.rights.permissions import EXEC, RUNS_OUR_IMAGE, needs_of
+from simian_army.platforms.kubernetes.services.webhooks import WebhookServices
+from simian_army.platforms.kubernetes.workloads.finder import Finder, make_target
+from simian_army.platforms.kubernetes.workloads.health import read_health
+from simian_army.platforms.kubernetes.workloads.survey import survey
 
 
 class Kubernetes(FaultPorts):

@@ -18,10 +18,10 @@ from simian_army.core.model.kubernetes.services import (
 from simian_army.core.model.reasons import Code, Reason
 from simian_army.core.util.errors import SimianError
 from simian_army.core.util.values import Value, replace
-from simian_army.platforms.kubernetes.facts import at, items_at, pod_labels
+from simian_army.platforms.kubernetes.objects.facts import at, items_at, pod_labels
 from simian_army.platforms.kubernetes.platform import Kubernetes
-from simian_army.platforms.kubernetes.service_backends import Backend, match_services, read_endpoints
-from simian_army.platforms.kubernetes.workload_facts import is_for_clients
+from simian_army.platforms.kubernetes.services.service_backends import Backend, match_services, read_endpoints
+from simian_army.platforms.kubernetes.workloads.workload_facts import is_for_clients
 
 REQUEST = "simian-army/request"
 """The annotation that sets the HTTP path to probe. It can be set on a workload, its pod template or its Service."""

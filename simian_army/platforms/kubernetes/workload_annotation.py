@@ -6,7 +6,7 @@ import threading
 
 from simian_army.core.model.entities import Json, Target
 from simian_army.core.util.errors import Refused, SimianError
-from simian_army.platforms.kubernetes.facts import ANNOTATIONS, at
+from simian_army.platforms.kubernetes.objects.facts import ANNOTATIONS, at
 from simian_army.platforms.kubernetes.platform import Kubernetes
 
 POLLS = 25  # seconds

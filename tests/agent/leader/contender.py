@@ -23,8 +23,8 @@ from simian_army.agent.leader.kubernetes import KubernetesLeaseStore
 from simian_army.agent.leader.lease import LeaseStore, RenewedLease
 from simian_army.agent.leader.postgres import PostgresLeaseStore
 from simian_army.core.util.clock import SystemClock
-from simian_army.platforms.kubernetes.own_objects import OwnLease
-from simian_army.platforms.kubernetes.settings import ClusterSettings
+from simian_army.platforms.kubernetes.api.settings import ClusterSettings
+from simian_army.platforms.kubernetes.records.own_objects import OwnLease
 from tools.cluster.waiting import BUSY, until
 
 CLOCK = SystemClock()

@@ -18,8 +18,8 @@ from simian_army.core.util.errors import Conflict
 from simian_army.embedded.kube.request import Request
 from simian_army.embedded.kube.server import KubeServer
 from simian_army.embedded.kube.store import Key
-from simian_army.platforms.kubernetes.own_objects import OwnLease
-from simian_army.platforms.kubernetes.settings import ClusterSettings
+from simian_army.platforms.kubernetes.api.settings import ClusterSettings
+from simian_army.platforms.kubernetes.records.own_objects import OwnLease
 from tests.agent.leader.contender import CLOCK
 from tests.engine.fakes import FakeClock
 from tools.cluster.waiting import BUSY, pause, until
@@ -49,7 +49,9 @@ class Troubled(KubeServer):
 
 @pytest.fixture
 def server() -> Iterator[Troubled]:
-    import_module("simian_army.platforms.kubernetes.transport")  # its first import can take longer than these leases
+    import_module(
+        "simian_army.platforms.kubernetes.api.transport"
+    )  # its first import can take longer than these leases
     with Troubled() as server:
         yield server
 

@@ -14,7 +14,7 @@ from simian_army.app.lease import LeasePlace, lease_of
 from simian_army.config.load import LoadedConfig, load
 from simian_army.core.util.errors import ConfigError, NotLeader
 from simian_army.engine.inject import LEASE_MARGIN
-from simian_army.platforms.kubernetes import settings
+from simian_army.platforms.kubernetes.api import settings
 from tests.agent.leader.contender import CLOCK
 
 KUBERNETES = "{context: here, cluster_uid: u}"

@@ -22,7 +22,7 @@ from simian_army.faults.kubernetes.common.base import KubernetesFault
 from simian_army.faults.kubernetes.common.reverts import UndoPatch, restore
 from simian_army.faults.kubernetes.node_cordon import NodeCordon
 from simian_army.faults.kubernetes.pod_delete import PodDelete
-from simian_army.platforms.kubernetes import marks as kubernetes_marks
+from simian_army.platforms.kubernetes.records import marks as kubernetes_marks
 from simian_army.testing import FakeClock
 
 KEY = b"simulation-key"

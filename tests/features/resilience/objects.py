@@ -11,7 +11,7 @@ from simian_army.core.model.resilience.names import TEST_ENV, TEST_POD
 from simian_army.core.model.resilience.settings import ResilienceSettings
 from simian_army.embedded.kube.patches import merge
 from simian_army.features.resilience.fault import ResilienceTests
-from simian_army.platforms.kubernetes.facts import at
+from simian_army.platforms.kubernetes.objects.facts import at
 
 APP = {"name": "app", "image": "example.invalid/web:1", "ports": [{"name": "http", "containerPort": 8080}]}
 

@@ -12,7 +12,7 @@ from simian_army.features.resilience.harness.messages import Forward, decode_spe
 from simian_army.features.resilience.replicas.kubernetes.isolation import PLUGIN_POLICIES
 from simian_army.features.resilience.replicas.kubernetes.manifest import GATE, LOOPBACK
 from simian_army.features.resilience.replicas.kubernetes.scheduling import PRIORITY_CLASSES, REQUIRED
-from simian_army.platforms.kubernetes.declared_dependencies import DECLARATIONS, DEPENDENCIES
+from simian_army.platforms.kubernetes.services.declared_dependencies import DECLARATIONS, DEPENDENCIES
 from tests.features.resilience.objects import APP, Cluster, obj, service, web, web_service, workload
 
 CACHE = service("cache", 6379)

@@ -17,8 +17,8 @@ from simian_army.features.resilience.replicas.kubernetes.planning import ACCEPT_
 from simian_army.features.resilience.replicas.kubernetes.scheduling import PREFERRED, PRIORITY_CLASSES, REQUIRED
 from simian_army.features.resilience.replicas.kubernetes.surroundings import SECURITY_GROUPS
 from simian_army.features.resilience.replicas.kubernetes.telemetry import DATADOG_TAGS
-from simian_army.platforms.kubernetes.permissions import PermissionNeeds, permissions_for
-from simian_army.platforms.kubernetes.settings import ClusterSettings
+from simian_army.platforms.kubernetes.api.settings import ClusterSettings
+from simian_army.platforms.kubernetes.rights.permissions import PermissionNeeds, permissions_for
 from tests.features.resilience.objects import obj, replica, service, web, workload
 
 SELECTS_WEB = {"matchLabels": {"app": "web"}}

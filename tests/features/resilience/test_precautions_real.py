@@ -16,11 +16,11 @@ from simian_army.features.resilience.replicas.kubernetes import pod as running_p
 from simian_army.features.resilience.replicas.kubernetes import yielding
 from simian_army.features.resilience.replicas.kubernetes.scheduling import REQUIRED
 from simian_army.features.resilience.runner import Runner
-from simian_army.platforms.kubernetes.facts import at
-from simian_army.platforms.kubernetes.permissions import with_subresource
+from simian_army.platforms.kubernetes.api.settings import ClusterSettings
+from simian_army.platforms.kubernetes.objects.facts import at
 from simian_army.platforms.kubernetes.platform import Kubernetes
-from simian_army.platforms.kubernetes.pod_reads import PodReads
-from simian_army.platforms.kubernetes.settings import ClusterSettings
+from simian_army.platforms.kubernetes.pods.pod_reads import PodReads
+from simian_army.platforms.kubernetes.rights.permissions import with_subresource
 from tests.features.resilience.real_workload import POOL, SELECTS_WEB, Web
 from tests.real.cluster import rights
 from tools.cluster import world

@@ -9,9 +9,9 @@ import pytest
 
 from simian_army.agent.revisions import RevisionReader
 from simian_army.features.immune.rollouts import find_rollouts
+from simian_army.platforms.kubernetes.api.settings import ClusterSettings
 from simian_army.platforms.kubernetes.platform import Kubernetes
-from simian_army.platforms.kubernetes.pod_reads import PodReads
-from simian_army.platforms.kubernetes.settings import ClusterSettings
+from simian_army.platforms.kubernetes.pods.pod_reads import PodReads
 from simian_army.results.resilience.published import ANNOTATION
 from tests.features.resilience.real_workload import Web
 from tests.stories.resilience_results import DRAINS, DROPS, DROPS_REQUESTS, replace_measurement

@@ -28,7 +28,7 @@ from simian_army.engine.evidence.pod_watch import PodWatch
 from simian_army.faults.kubernetes.container_kill import ContainerKill
 from simian_army.faults.kubernetes.pod_evict import PodEvict
 from simian_army.faults.pass_criteria import pod_loss
-from simian_army.platforms.kubernetes.pod_states import pod_state
+from simian_army.platforms.kubernetes.objects.pod_states import pod_state
 from simian_army.results.verdict.rules import decide
 from tests.histories.pods.api_server import EPOCH, StoredPod, Version, timestamp
 from tests.histories.pods.truth import API, CALLER, HORIZON, RECOVERY_LIMIT, World

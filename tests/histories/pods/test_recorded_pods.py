@@ -14,7 +14,7 @@ from simian_army.engine.evidence.pod_exits import Injection
 from simian_army.engine.evidence.pod_history import WorkloadPods
 from simian_army.engine.evidence.pod_rules import Circumstances, judge_pods
 from simian_army.engine.evidence.pod_signs import Period
-from simian_army.platforms.kubernetes.pod_states import pod_state
+from simian_army.platforms.kubernetes.objects.pod_states import pod_state
 from tests.histories.pods.api_server import StoredPod
 from tests.histories.pods.truth import OLD, Change, Container, Exit, Pod
 

@@ -8,8 +8,8 @@ from contextlib import closing
 from dataclasses import dataclass, field
 from typing import Any, Self
 
+from simian_army.platforms.kubernetes.api.settings import ClusterSettings
 from simian_army.platforms.kubernetes.platform import Kubernetes
-from simian_army.platforms.kubernetes.settings import ClusterSettings
 from tools.cluster.api import Api
 from tools.cluster.waiting import until
 from tools.cluster.world import deployment, namespace, node

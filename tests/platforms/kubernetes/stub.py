@@ -6,8 +6,8 @@ from contextlib import closing
 from dataclasses import dataclass, field
 from typing import Any
 
+from simian_army.platforms.kubernetes.api.settings import ClusterSettings
 from simian_army.platforms.kubernetes.platform import Kubernetes
-from simian_army.platforms.kubernetes.settings import ClusterSettings
 from simian_army.testing import FakeClock
 from tests.platforms.kubernetes.protobuf_answers import encoded_list, metadata
 from tests.stub_server import Reply, Request

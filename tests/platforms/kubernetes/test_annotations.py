@@ -15,10 +15,10 @@ from simian_army.core.model.targets import HALT
 from simian_army.core.util.clock import SystemClock
 from simian_army.core.util.errors import Conflict, Forbidden, PlatformError
 from simian_army.core.util.text import MAX_LENGTH
-from simian_army.platforms.kubernetes.annotations import ApprovalAnnotations
-from simian_army.platforms.kubernetes.halts import HaltAnnotations
-from simian_army.platforms.kubernetes.request import FEW
-from simian_army.platforms.kubernetes.settings import ClusterSettings
+from simian_army.platforms.kubernetes.api.request import FEW
+from simian_army.platforms.kubernetes.api.settings import ClusterSettings
+from simian_army.platforms.kubernetes.records.annotations import ApprovalAnnotations
+from simian_army.platforms.kubernetes.records.halts import HaltAnnotations
 from tests.platforms.kubernetes.grounds import Ground
 from tests.platforms.kubernetes.stub import FakeApi, connected, meta, obj, status
 from tests.stub_server import Reply, Request, serving

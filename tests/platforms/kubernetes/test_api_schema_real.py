@@ -8,8 +8,8 @@ from typing import Any
 
 import pytest
 
-from simian_army.platforms.kubernetes.api_schema import find_mistakes
-from simian_army.platforms.kubernetes.server_defaults import fill_defaults
+from simian_army.platforms.kubernetes.manifests.api_schema import find_mistakes
+from simian_army.platforms.kubernetes.manifests.server_defaults import fill_defaults
 from tools.cluster.api import ApiSaidError
 from tools.cluster.plane import Cluster
 

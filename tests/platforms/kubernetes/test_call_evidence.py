@@ -3,9 +3,9 @@
 import pytest
 
 from simian_army.core.model.callers import strongest
-from simian_army.platforms.kubernetes.call_evidence import find_calls
-from simian_army.platforms.kubernetes.call_index import ingress_hosts
-from simian_army.platforms.kubernetes.pod_settings import pod_settings
+from simian_army.platforms.kubernetes.callers.call_evidence import find_calls
+from simian_army.platforms.kubernetes.callers.call_index import ingress_hosts
+from simian_army.platforms.kubernetes.objects.pod_settings import pod_settings
 
 REDIS = ("shop", "redis")
 CONFIG_MAPS = {"settings": {"cache": "redis", "mode": "fast", "app.yaml": "cache:\n  host: redis\n"}}

@@ -5,7 +5,7 @@ from __future__ import annotations
 from collections.abc import Mapping, Sequence
 from typing import Any
 
-from simian_army.platforms.kubernetes.cluster_addresses import inside_addresses
+from simian_army.platforms.kubernetes.objects.cluster_addresses import inside_addresses
 
 Obj = dict[str, Any]
 

@@ -5,8 +5,8 @@ from __future__ import annotations
 import pytest
 
 from simian_army.embedded.kube.server import KubeServer
+from simian_army.platforms.kubernetes.api.settings import ClusterSettings, ObjectDefaults
 from simian_army.platforms.kubernetes.platform import Kubernetes
-from simian_army.platforms.kubernetes.settings import ClusterSettings, ObjectDefaults
 
 WANTED = ObjectDefaults({"cost-centre": "4711", "app": "other"}, {"contact": "sre"}, ("registry",))
 POD = {

@@ -18,11 +18,16 @@ from kubernetes.config import load_kube_config
 
 from simian_army.core.model.entities import Target
 from simian_army.core.util.errors import Forbidden, PlatformError
-from simian_army.platforms.kubernetes.auth import _read_access, context_access, official_access, service_account_access
-from simian_army.platforms.kubernetes.connections import Access, Pem, Tls, open_session
-from simian_army.platforms.kubernetes.kubeconfig import Context, read_kubeconfig
+from simian_army.platforms.kubernetes.api.auth import (
+    _read_access,
+    context_access,
+    official_access,
+    service_account_access,
+)
+from simian_army.platforms.kubernetes.api.connections import Access, Pem, Tls, open_session
+from simian_army.platforms.kubernetes.api.kubeconfig import Context, read_kubeconfig
+from simian_army.platforms.kubernetes.api.settings import ClusterSettings
 from simian_army.platforms.kubernetes.platform import Kubernetes
-from simian_army.platforms.kubernetes.settings import ClusterSettings
 from simian_army.testing import FakeClock
 from tests.platforms.kubernetes.stub import status
 from tests.stub_server import serving

@@ -10,9 +10,9 @@ import pytest
 from simian_army.core.model.entities import Floor, Selector, Target
 from simian_army.core.util.errors import PlatformError
 from simian_army.core.util.values import replace
-from simian_army.platforms.kubernetes import survey
-from simian_army.platforms.kubernetes.disruption_budgets import Limit, LimitedWorkload, floors
-from simian_army.platforms.kubernetes.kinds import HPA, PDB
+from simian_army.platforms.kubernetes.api.kinds import HPA, PDB
+from simian_army.platforms.kubernetes.workloads import survey
+from simian_army.platforms.kubernetes.workloads.disruption_budgets import Limit, LimitedWorkload, floors
 from tests.platforms.kubernetes.budgets import autoscaler, budget
 from tests.platforms.kubernetes.stub import FakeApi, Obj, connected, shop
 from tests.stub_server import serving

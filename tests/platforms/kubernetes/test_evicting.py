@@ -8,8 +8,8 @@ from datetime import timedelta
 from simian_army.core.model.entities import Target
 from simian_army.core.util.clock import SystemClock
 from simian_army.core.util.errors import Refused, SimianError
+from simian_army.platforms.kubernetes.api.settings import ClusterSettings
 from simian_army.platforms.kubernetes.platform import Kubernetes
-from simian_army.platforms.kubernetes.settings import ClusterSettings
 from tests.platforms.kubernetes.stub import status
 from tests.stub_server import Reply, serving
 

@@ -12,9 +12,9 @@ from typing import Any
 import pytest
 
 from simian_army.core.util.errors import PlatformError
-from simian_army.platforms.kubernetes.auth import context_access
-from simian_army.platforms.kubernetes.exec_plugin import Credentials, PluginToken, run_plugin
-from simian_army.platforms.kubernetes.kubeconfig import ClusterEntry, Context, ExecPlugin, User, Variable
+from simian_army.platforms.kubernetes.api.auth import context_access
+from simian_army.platforms.kubernetes.api.exec_plugin import Credentials, PluginToken, run_plugin
+from simian_army.platforms.kubernetes.api.kubeconfig import ClusterEntry, Context, ExecPlugin, User, Variable
 from simian_army.testing import FakeClock
 
 API = "client.authentication.k8s.io/v1"

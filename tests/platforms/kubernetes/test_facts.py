@@ -9,11 +9,11 @@ import structlog
 from simian_army.core.model.entities import Selector, Target
 from simian_army.core.model.kubernetes.workload_facts import OBJECT
 from simian_army.core.model.targets import places_of
-from simian_army.platforms.kubernetes.facts import uses
-from simian_army.platforms.kubernetes.finder import matches_place, split_by_node
-from simian_army.platforms.kubernetes.metadata import parse_metadata
-from simian_army.platforms.kubernetes.nodes import KEPT, SOON
+from simian_army.platforms.kubernetes.api.metadata import parse_metadata
+from simian_army.platforms.kubernetes.objects.facts import uses
+from simian_army.platforms.kubernetes.objects.nodes import KEPT, SOON
 from simian_army.platforms.kubernetes.platform import Kubernetes
+from simian_army.platforms.kubernetes.workloads.finder import matches_place, split_by_node
 from simian_army.testing import FakeClock
 from tests.platforms.kubernetes.stub import FakeApi, Obj, connected, meta, obj, pod, shop
 from tests.stub_server import serving

@@ -7,7 +7,7 @@ from typing import Any
 import pytest
 
 from simian_army.core.model.entities import Target
-from simian_army.platforms.kubernetes.health import motion
+from simian_army.platforms.kubernetes.workloads.health import motion
 from tests.platforms.kubernetes.stub import FakeApi, Obj, connected, meta, namespace, obj, pod, ready, shop, status
 from tests.stub_server import serving
 

@@ -12,9 +12,9 @@ from simian_army.core.model import marks
 from simian_army.core.model.entities import Selector
 from simian_army.core.model.targets import annotation_key
 from simian_army.core.util.errors import PlatformError
-from simian_army.platforms.kubernetes.kinds import POD
-from simian_army.platforms.kubernetes.metadata import parse_page
-from simian_army.platforms.kubernetes.request import Call
+from simian_army.platforms.kubernetes.api.kinds import POD
+from simian_army.platforms.kubernetes.api.metadata import parse_page
+from simian_army.platforms.kubernetes.api.request import Call
 from tests.platforms.kubernetes.stub import FakeApi, connected, meta, obj, page, pod, status
 from tests.stub_server import Reply, Request, serving
 

@@ -19,13 +19,13 @@ from simian_army.core.util.errors import ConfigError, Forbidden, PlatformError
 from simian_army.core.util.http_client import HttpClient
 from simian_army.core.util.threads import TimeLimited
 from simian_army.core.util.values import replace
-from simian_army.platforms.kubernetes.auth import limit_time, login
-from simian_army.platforms.kubernetes.client import KubernetesClient
-from simian_army.platforms.kubernetes.connections import Session
-from simian_army.platforms.kubernetes.kinds import POD
+from simian_army.platforms.kubernetes.api.auth import limit_time, login
+from simian_army.platforms.kubernetes.api.client import KubernetesClient
+from simian_army.platforms.kubernetes.api.connections import Session
+from simian_army.platforms.kubernetes.api.kinds import POD
+from simian_army.platforms.kubernetes.api.request import Call
+from simian_army.platforms.kubernetes.api.settings import ClusterSettings
 from simian_army.platforms.kubernetes.platform import Kubernetes
-from simian_army.platforms.kubernetes.request import Call
-from simian_army.platforms.kubernetes.settings import ClusterSettings
 from simian_army.testing import FakeClock
 from tests.platforms.kubernetes.proxies import tls_of
 from tests.platforms.kubernetes.stub import connected, namespace, pod, status

@@ -7,11 +7,11 @@ import pytest
 from simian_army.core.util.errors import Gone, PlatformError
 from simian_army.faults.kubernetes.latency.probes import find_request
 from simian_army.features.resilience.replicas.kubernetes.resources import budget_with_sidecar
-from simian_army.platforms.kubernetes.api_schema import find_mistakes
-from simian_army.platforms.kubernetes.errors import error_for_status
-from simian_army.platforms.kubernetes.facts import facts_of
-from simian_army.platforms.kubernetes.kinds import POD
-from simian_army.platforms.kubernetes.request import Call
+from simian_army.platforms.kubernetes.api.errors import error_for_status
+from simian_army.platforms.kubernetes.api.kinds import POD
+from simian_army.platforms.kubernetes.api.request import Call
+from simian_army.platforms.kubernetes.manifests.api_schema import find_mistakes
+from simian_army.platforms.kubernetes.objects.facts import facts_of
 
 
 @pytest.mark.parametrize(("replicas", "stopped"), [(1, 1), (3, 1), (4, 2)])

@@ -7,7 +7,7 @@ from typing import Any
 
 import pytest
 
-from simian_army.platforms.kubernetes.nodes import Node, NodeNeeds, Nodes
+from simian_army.platforms.kubernetes.objects.nodes import Node, NodeNeeds, Nodes
 
 ZONE = "topology.kubernetes.io/zone"
 GPU = Node("gpu-1", {"pool": "gpu", "cores": "16", ZONE: "b"}, [], unschedulable=False)

@@ -14,8 +14,8 @@ from simian_army.faults.kubernetes.node_drain import NodeDrain
 from simian_army.faults.kubernetes.pod_evict import PodEvict
 from simian_army.faults.kubernetes.scale_down import ScaleDown
 from simian_army.faults.kubernetes.secret_fault.secret_fault import SecretFault
-from simian_army.platforms.kubernetes.permissions import PROGRAMS, Grant, PermissionNeeds, permissions_for
-from simian_army.platforms.kubernetes.settings import ClusterSettings, OwnNames
+from simian_army.platforms.kubernetes.api.settings import ClusterSettings, OwnNames
+from simian_army.platforms.kubernetes.rights.permissions import PROGRAMS, Grant, PermissionNeeds, permissions_for
 
 OWN = OwnNames("shop-eu", "home", "home", "home", "home", "simian-army-halt", ("agent", "watchdog"))
 KINDS: tuple[Any, ...] = tuple(

@@ -6,10 +6,10 @@ from unittest.mock import Mock
 import pytest
 
 from simian_army.core.model.entities import Target
-from simian_army.platforms.kubernetes import pod_feeds
-from simian_army.platforms.kubernetes.kinds import POD
-from simian_army.platforms.kubernetes.request import Call
-from simian_army.platforms.kubernetes.watch import WatchEvent
+from simian_army.platforms.kubernetes.api.kinds import POD
+from simian_army.platforms.kubernetes.api.request import Call
+from simian_army.platforms.kubernetes.api.watch import WatchEvent
+from simian_army.platforms.kubernetes.pods import pod_feeds
 from tests.engine.fakes import FakeClock
 
 WEB = "shop/Deployment/web"

@@ -6,8 +6,8 @@ from collections.abc import Sequence
 
 from simian_army.core.model.entities import Finding, Selector
 from simian_army.core.util.values import replace
-from simian_army.platforms.kubernetes.kinds import POLICY_REPORTS
-from simian_army.platforms.kubernetes.policy_reports import MAX_RESULTS, MAX_TEXT
+from simian_army.platforms.kubernetes.api.kinds import POLICY_REPORTS
+from simian_army.platforms.kubernetes.records.policy_reports import MAX_RESULTS, MAX_TEXT
 from tests.platforms.kubernetes.grounds import Ground, wait_until
 from tools.cluster.mesh import custom_resources
 from tools.cluster.plane import Cluster

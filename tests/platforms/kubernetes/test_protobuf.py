@@ -14,10 +14,10 @@ from hypothesis import strategies as st
 
 from simian_army.core.model.targets import OPT_OUT, annotation_key
 from simian_army.core.util.errors import PlatformError
-from simian_army.platforms.kubernetes.kinds import POD
-from simian_army.platforms.kubernetes.metadata import MetadataParser, Page, parse_page
-from simian_army.platforms.kubernetes.protobuf import MetadataDecoder, parse_protobuf_page
-from simian_army.platforms.kubernetes.request import Call
+from simian_army.platforms.kubernetes.api.kinds import POD
+from simian_army.platforms.kubernetes.api.metadata import MetadataParser, Page, parse_page
+from simian_army.platforms.kubernetes.api.protobuf import MetadataDecoder, parse_protobuf_page
+from simian_army.platforms.kubernetes.api.request import Call
 from tests.platforms.kubernetes.protobuf_answers import encoded_list, field, metadata, time_message
 from tests.platforms.kubernetes.stub import pod
 

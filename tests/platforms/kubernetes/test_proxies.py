@@ -15,10 +15,10 @@ import pytest
 from simian_army.core.model.entities import Target
 from simian_army.core.util.clock import SystemClock
 from simian_army.core.util.errors import ConfigError, PlatformError, Unknown
-from simian_army.platforms.kubernetes import transport
-from simian_army.platforms.kubernetes.exec import run
+from simian_army.platforms.kubernetes.api import transport
+from simian_army.platforms.kubernetes.api.exec import run
+from simian_army.platforms.kubernetes.api.settings import ClusterSettings
 from simian_army.platforms.kubernetes.platform import Kubernetes
-from simian_army.platforms.kubernetes.settings import ClusterSettings
 from simian_army.testing import FakeClock
 from tests.platforms.kubernetes.exec_stub import ERROR, SUCCESS, websocket
 from tests.platforms.kubernetes.proxies import PROXIES, tls_of

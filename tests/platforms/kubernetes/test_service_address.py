@@ -6,8 +6,8 @@ import pytest
 
 from simian_army.core.model.entities import Target
 from simian_army.core.model.reasons import Code
+from simian_army.platforms.kubernetes.api.settings import ClusterSettings
 from simian_army.platforms.kubernetes.service_address import REQUEST, ServiceAddress, address_of
-from simian_army.platforms.kubernetes.settings import ClusterSettings
 from simian_army.safety.probes.traffic import find_traffic
 from tests.engine.fakes import FakeClock
 

@@ -7,10 +7,10 @@ from simian_army.core.model.kubernetes.services import routing_services
 from simian_army.core.model.kubernetes.workload_facts import SERVICES, services_of
 from simian_army.core.model.reasons import Code
 from simian_army.core.util.errors import Forbidden
-from simian_army.platforms.kubernetes.callers import CallerSearch
+from simian_army.platforms.kubernetes.callers.callers import CallerSearch
 from simian_army.platforms.kubernetes.service_address import find_address
-from simian_army.platforms.kubernetes.service_backends import Backend, match_services
-from simian_army.platforms.kubernetes.service_names import ServiceName
+from simian_army.platforms.kubernetes.services.service_backends import Backend, match_services
+from simian_army.platforms.kubernetes.services.service_names import ServiceName
 from tests.platforms.kubernetes.grounds import is_ready, wait_until
 from tools.cluster.world import deployment
 

@@ -5,7 +5,7 @@ from __future__ import annotations
 import pytest
 
 from simian_army.core.model.kubernetes.services import selecting_services
-from simian_army.platforms.kubernetes.service_names import named_services
+from simian_army.platforms.kubernetes.services.service_names import named_services
 
 CACHE = ("shop", "cache")
 

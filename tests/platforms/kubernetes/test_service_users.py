@@ -5,7 +5,7 @@ from __future__ import annotations
 import pytest
 
 from simian_army.core.util.errors import Forbidden
-from simian_army.platforms.kubernetes.discovery import KEPT
+from simian_army.platforms.kubernetes.api.discovery import KEPT
 from simian_army.testing import FakeClock
 from tests.faults.routes import SERVICE_USERS, resource
 from tests.platforms.kubernetes.grounds import Ground

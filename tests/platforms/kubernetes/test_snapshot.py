@@ -7,11 +7,11 @@ from contextlib import closing
 import pytest
 
 from simian_army.core.util.errors import Gone, Refused
-from simian_army.platforms.kubernetes.kinds import POD, SECRET
-from simian_army.platforms.kubernetes.listing import ObjectLists
-from simian_army.platforms.kubernetes.request import Call
-from simian_army.platforms.kubernetes.settings import ClusterSettings
-from simian_army.platforms.kubernetes.snapshot import Snapshot
+from simian_army.platforms.kubernetes.api.kinds import POD, SECRET
+from simian_army.platforms.kubernetes.api.listing import ObjectLists
+from simian_army.platforms.kubernetes.api.request import Call
+from simian_army.platforms.kubernetes.api.settings import ClusterSettings
+from simian_army.platforms.kubernetes.api.snapshot import Snapshot
 from simian_army.testing import FakeClock
 from tests.platforms.kubernetes.stub import FakeApi, meta, obj, pod
 from tests.stub_server import serving

@@ -4,8 +4,8 @@ import pytest
 
 from simian_army.core.model.kubernetes.capacity import DEMAND, NodeLoad, PodDemand
 from simian_army.core.util.values import replace
-from simian_army.platforms.kubernetes.nodes import Node
-from simian_army.platforms.kubernetes.spreads import find_excess_pods
+from simian_army.platforms.kubernetes.objects.nodes import Node
+from simian_army.platforms.kubernetes.workloads.spreads import find_excess_pods
 from tests.safety.scenes import pod
 
 SPREAD = {"topologyKey": "zone", "maxSkew": 1, "labelSelector": {"matchLabels": {"app": "web"}}}

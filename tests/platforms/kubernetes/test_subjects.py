@@ -5,7 +5,7 @@ from __future__ import annotations
 import pytest
 
 from simian_army.core.model.entities import Json
-from simian_army.platforms.kubernetes.subjects import subject_facts
+from simian_army.platforms.kubernetes.objects.subjects import subject_facts
 
 DIGEST = f"sha256:{'ab' * 32}"
 CONTAINERS = {"containers": [{"name": "web", "image": "shop/web:1"}, {"name": "proxy", "image": f"proxy@{DIGEST}"}]}

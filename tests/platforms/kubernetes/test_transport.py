@@ -13,11 +13,11 @@ from kubernetes.client import ApiClient
 
 from simian_army.core.util.threads import in_background
 from simian_army.core.util.values import replace
-from simian_army.platforms.kubernetes.connections import Access, Tls, open_session
-from simian_army.platforms.kubernetes.errors import NotSentError
-from simian_army.platforms.kubernetes.kinds import POD
-from simian_army.platforms.kubernetes.request import Call, Message
-from simian_army.platforms.kubernetes.transport import Transport
+from simian_army.platforms.kubernetes.api.connections import Access, Tls, open_session
+from simian_army.platforms.kubernetes.api.errors import NotSentError
+from simian_army.platforms.kubernetes.api.kinds import POD
+from simian_army.platforms.kubernetes.api.request import Call, Message
+from simian_army.platforms.kubernetes.api.transport import Transport
 from tests.platforms.kubernetes.proxies import tls_of
 from tests.platforms.kubernetes.stub import connected
 from tests.refusing import refusing_port

@@ -4,7 +4,7 @@ import json
 
 import pytest
 
-from simian_army.platforms.kubernetes.pod_states import STATE_FIELDS, pod_state
+from simian_army.platforms.kubernetes.objects.pod_states import STATE_FIELDS, pod_state
 
 ZONE = "topology.kubernetes.io/zone"
 HOST = "kubernetes.io/hostname"

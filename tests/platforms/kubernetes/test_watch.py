@@ -10,9 +10,9 @@ from uuid import uuid4
 import pytest
 import structlog
 
-from simian_army.platforms.kubernetes.kinds import POD
-from simian_army.platforms.kubernetes.request import Call
-from simian_army.platforms.kubernetes.watch import CopiedLists, Copies
+from simian_army.platforms.kubernetes.api.kinds import POD
+from simian_army.platforms.kubernetes.api.request import Call
+from simian_army.platforms.kubernetes.api.watch import CopiedLists, Copies
 from tests.platforms.kubernetes.grounds import Ground
 from tests.platforms.kubernetes.stub import connected, page, pod, status
 from tests.stub_server import Answer, Reply, Request, close, hang, serving

@@ -10,7 +10,7 @@ import pytest
 
 from simian_army.core.plugins.ports.kubernetes import ExtensionService
 from simian_army.core.util.errors import Forbidden, PlatformError
-from simian_army.platforms.kubernetes.webhooks import KEPT, WebhookServices
+from simian_army.platforms.kubernetes.services.webhooks import KEPT, WebhookServices
 from simian_army.testing import FakeClock
 from tests.platforms.kubernetes.stub import FakeApi, Obj, connected, meta, obj, status
 from tests.stub_server import Reply, Request, serving

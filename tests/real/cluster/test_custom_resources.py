@@ -1,6 +1,6 @@
 """Tests share a real cluster, so each must leave no custom resource definition behind for the next."""
 
-from simian_army.platforms.kubernetes.kinds import CRD
+from simian_army.platforms.kubernetes.api.kinds import CRD
 from tests.faults.routes import definition
 from tools.cluster.mesh import defined
 

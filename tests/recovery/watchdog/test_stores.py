@@ -10,9 +10,9 @@ from pathlib import Path
 import pytest
 
 from simian_army.embedded.kube.server import KubeServer
-from simian_army.platforms.kubernetes.own_objects import OwnSecrets
+from simian_army.platforms.kubernetes.api.settings import ClusterSettings
 from simian_army.platforms.kubernetes.platform import Kubernetes
-from simian_army.platforms.kubernetes.settings import ClusterSettings
+from simian_army.platforms.kubernetes.records.own_objects import OwnSecrets
 from simian_army.recovery.watchdog.files import FileRecordStore
 from simian_army.recovery.watchdog.kubernetes_secrets import SecretRecordStore
 from simian_army.recovery.watchdog.store import RecordsError, RecordStore

@@ -7,7 +7,7 @@ from simian_army.core.model.entities import Level
 from simian_army.core.model.reasons import Code
 from simian_army.core.model.targets import MOST_WORKLOADS
 from simian_army.core.util.errors import PlatformError
-from simian_army.platforms.kubernetes.settings import IN_CLUSTER, ClusterSettings
+from simian_army.platforms.kubernetes.api.settings import IN_CLUSTER, ClusterSettings
 from simian_army.safety.probes.callers import CallerTraffic
 from simian_army.safety.probes.pod_traffic import find_pod_traffic
 from simian_army.safety.probes.traffic import find_traffic

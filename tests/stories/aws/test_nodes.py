@@ -7,7 +7,7 @@ import pytest
 from simian_army.core.model.entities import Selector, Target
 from simian_army.core.util.errors import Forbidden, PlatformError
 from simian_army.platforms.aws.cluster_nodes import PROVIDER_ID, ClusterNodes
-from simian_army.platforms.kubernetes.errors import ForbiddenByRbac
+from simian_army.platforms.kubernetes.api.errors import ForbiddenByRbac
 from simian_army.platforms.kubernetes.platform import Kubernetes
 from tests.platforms.aws.ecs import OPTED_IN
 from tests.stories.aws.estate import Estate

@@ -14,7 +14,7 @@ from simian_army.core.model import marks
 from simian_army.core.util.errors import PlatformError
 from simian_army.embedded.kube.request import Request
 from simian_army.engine.revert import STUCK_AFTER
-from simian_army.platforms.kubernetes.batch import AT_ONCE
+from simian_army.platforms.kubernetes.api.batch import AT_ONCE
 from simian_army.results.runs.run_results import result_of
 from tests.stories.shop import (
     OPT_IN,

@@ -76,7 +76,7 @@ def start_other_imports():
 
 with ThreadPoolExecutor(2) as pool:
     hold_import(start_other_imports)
-    import simian_army.platforms.kubernetes.transport
+    import simian_army.platforms.kubernetes.api.transport
 assert len([other.result() for other in imports]) == 2
 """
 

@@ -16,11 +16,11 @@ from simian_army.core.model.entities import Finding, Selector
 from simian_army.core.model.targets import LINES
 from simian_army.engine.conformity.findings import check_manifests
 from simian_army.monkeys.conformity import ConformityMonkey
-from simian_army.platforms.kubernetes.discovery import Catalog
-from simian_army.platforms.kubernetes.disruption_budgets import healthy_status
-from simian_army.platforms.kubernetes.finder import Finder
-from simian_army.platforms.kubernetes.listing import ObjectLists
-from simian_army.platforms.kubernetes.manifest_client import BORN, PAGE, ManifestClient
+from simian_army.platforms.kubernetes.api.discovery import Catalog
+from simian_army.platforms.kubernetes.api.listing import ObjectLists
+from simian_army.platforms.kubernetes.manifests.manifest_client import BORN, PAGE, ManifestClient
+from simian_army.platforms.kubernetes.workloads.disruption_budgets import healthy_status
+from simian_army.platforms.kubernetes.workloads.finder import Finder
 from tests.stories import shop
 from tools.command import run_simian
 

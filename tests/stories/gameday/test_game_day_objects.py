@@ -21,7 +21,7 @@ from simian_army.features.gameday.log import GameDayLog
 from simian_army.features.gameday.objects import controller
 from simian_army.features.gameday.objects.build import game_day_controller
 from simian_army.features.gameday.runner import GameDayRunner
-from simian_army.platforms.kubernetes.kinds import CRD
+from simian_army.platforms.kubernetes.api.kinds import CRD
 from tests.console.visitor import visiting
 from tests.stories.game_day_objects import (
     DENIED,

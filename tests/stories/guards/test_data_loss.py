@@ -9,7 +9,7 @@ from pathlib import Path
 import pytest
 
 from simian_army.core.model.kubernetes.data_loss import ERASED_VOLUMES, data_store_of
-from simian_army.platforms.kubernetes.facts import facts_of
+from simian_army.platforms.kubernetes.objects.facts import facts_of
 from tests.stories.shop import DONE, OPT_IN, REFUSED, Json, Shop, denials, monkey, run_monkey, workload
 from tools.command import run_simian
 

@@ -2,7 +2,7 @@
 
 import pytest
 
-from simian_army.platforms.kubernetes.health import Group, count_ready
+from simian_army.platforms.kubernetes.workloads.health import Group, count_ready
 from tests.stories.shop import DONE, OPT_IN, REFUSED, monkey, workload
 from tools.command import run_simian
 

@@ -3,7 +3,7 @@
 import pytest
 
 from simian_army.core.model.entities import Selector
-from simian_army.platforms.kubernetes.zonal_shifts import SHIFT_TAINT
+from simian_army.platforms.kubernetes.objects.zonal_shifts import SHIFT_TAINT
 from tests.stories.shop import denials, run_monkey
 
 

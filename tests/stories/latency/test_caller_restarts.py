@@ -22,7 +22,7 @@ from simian_army.core.model.proxy_faults import Errors
 from simian_army.core.model.waivers import Waiver
 from simian_army.core.util.errors import ConfigError
 from simian_army.core.util.values import replace
-from simian_army.platforms.kubernetes.pod_feeds import PodFeeds
+from simian_army.platforms.kubernetes.pods.pod_feeds import PodFeeds
 from simian_army.results.base.run_record import read_record
 from simian_army.results.fleet.summary_codes import CALLER_PASSED, NOT_EXPOSED
 from tests.stories.game_days import GameDays, states

@@ -6,10 +6,10 @@ import pytest
 
 from simian_army.core.model.entities import Selector
 from simian_army.core.model.reasons import Code
-from simian_army.platforms.kubernetes.callers import CallerSearch
+from simian_army.platforms.kubernetes.callers.callers import CallerSearch
 from simian_army.platforms.kubernetes.service_address import find_address
-from simian_army.platforms.kubernetes.service_backends import read_endpoints
-from simian_army.platforms.kubernetes.service_names import ServiceName
+from simian_army.platforms.kubernetes.services.service_backends import read_endpoints
+from simian_army.platforms.kubernetes.services.service_names import ServiceName
 from tests.stories.shop import OPT_OUT, denials, monkey, run_monkey, workload
 from tools.command import run_simian
 

@@ -9,7 +9,7 @@ import pytest
 
 from simian_army.core.model.restricted_operators import POLICY_CHECK_POD, POLICY_DENIAL
 from simian_army.core.util.remote_user import RemoteUser, set_remote_user
-from simian_army.platforms.kubernetes import operator_policy
+from simian_army.platforms.kubernetes.rights import operator_policy
 from tests.stories.shop import Shop
 from tools.cluster.waiting import BUSY
 from tools.command import Done, run_simian

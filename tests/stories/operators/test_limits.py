@@ -12,8 +12,8 @@ from simian_army.app.context import read_config, read_config_for_revert
 from simian_army.core.events.event import BY_INJECT
 from simian_army.core.model.entities import Fault
 from simian_army.core.util.errors import ConfigError, Refused
-from simian_army.platforms.kubernetes.operator_policy import find_policy_problem
 from simian_army.platforms.kubernetes.platform import NO_EXEC
+from simian_army.platforms.kubernetes.rights.operator_policy import find_policy_problem
 from tests.console.visitor import visiting
 from tests.stories.failures import DELETE_WEB, find_targets, record_failure
 from tests.stories.operators.fleet import DENIAL, RESTRICTED, as_operator, policy, restrict

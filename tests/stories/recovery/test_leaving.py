@@ -18,7 +18,7 @@ from simian_army.core.util.errors import ConfigError, PlatformError
 from simian_army.core.util.values import replace
 from simian_army.embedded.kube.request import Request
 from simian_army.faults.kubernetes.secret_fault.secret_backup import FLEET_LABEL, RUN_LABEL, SOURCE_ANNOTATION
-from simian_army.platforms.kubernetes.own_objects import OwnObjects
+from simian_army.platforms.kubernetes.records.own_objects import OwnObjects
 from simian_army.recovery.uninstall import UninstallError
 from tests.stories.shop import CORDON_NODES, EVICT_PODS, Shop, monkey, run_monkey, workload
 from tools.cluster.waiting import BUSY

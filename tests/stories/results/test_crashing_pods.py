@@ -27,7 +27,7 @@ from simian_army.engine.evidence import pod_watch
 from simian_army.engine.evidence.pod_history import WorkloadPods
 from simian_army.features.gameday.cli.gameday import gameday
 from simian_army.monitoring.notifications.channel import Subscription
-from simian_army.platforms.kubernetes import pod_feeds
+from simian_army.platforms.kubernetes.pods import pod_feeds
 from simian_army.results.runs.run_results import result_of
 from tests.stories.pooled_caller import wait_for
 from tests.stories.shop import (

@@ -13,7 +13,7 @@ from simian_army.core.events.payloads.results import OutcomeData
 from simian_army.core.model.reasons import Code
 from simian_army.core.util.errors import PlatformError
 from simian_army.measuring import sampling
-from simian_army.platforms.kubernetes import pod_feeds
+from simian_army.platforms.kubernetes.pods import pod_feeds
 from tests.stories.pooled_caller import wait_for
 from tests.stories.shop import OPT_IN, events, monkey, result, run_monkey, workload
 from tests.stub_server import Reply, serving

@@ -12,7 +12,7 @@ from simian_army.core.events.payloads.results import OutcomeData
 from simian_army.core.evidence.causes import CauseCode
 from simian_army.core.model.reasons import Code
 from simian_army.core.util.errors import Forbidden
-from simian_army.platforms.kubernetes import warning_events
+from simian_army.platforms.kubernetes.pods import warning_events
 from simian_army.results.explain.outcome_explanations import NO_EVENTS, explain_outcome
 from tests.stories.shop import OPT_IN, events, monkey, result, run_monkey, skip_time, workload
 from tools.cluster.waiting import until

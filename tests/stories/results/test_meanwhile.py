@@ -15,7 +15,7 @@ from simian_army.core.model.reasons import Code
 from simian_army.core.util.errors import Forbidden
 from simian_army.faults.kubernetes.scale_down import ScaleDown
 from simian_army.measuring import sampling
-from simian_army.platforms.kubernetes import warning_events
+from simian_army.platforms.kubernetes.pods import warning_events
 from simian_army.results.base.run_record import read_record
 from simian_army.results.explain.outcomes import outcome_kind
 from simian_army.results.runs.current_waits import current_wait

@@ -18,7 +18,7 @@ from simian_army.core.events.approvals import APPROVE
 from simian_army.core.events.event import BY_INJECT, Phase
 from simian_army.core.events.payloads.runs import SummaryData
 from simian_army.core.model.owner_retests import ANALYSED, RETEST
-from simian_army.platforms.kubernetes import health
+from simian_army.platforms.kubernetes.workloads import health
 from simian_army.results.explain.retest_status import RetestStage, retest_advice
 from simian_army.results.runs.run_results import result_of
 from tests.monitoring.notifications.receiver import Receiver, receiver

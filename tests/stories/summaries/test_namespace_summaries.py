@@ -14,7 +14,7 @@ from simian_army.cli.common.feature_tasks import feature_tasks
 from simian_army.core.util.errors import ConfigError
 from simian_army.features.summaries.build import summary_publisher
 from simian_army.features.summaries.publisher import MIN_GAP, REFRESH
-from simian_army.platforms.kubernetes.summary_configmaps import SummaryConfigMaps
+from simian_army.platforms.kubernetes.records.summary_configmaps import SummaryConfigMaps
 from simian_army.results.fleet.namespace_summary import HISTORY_DAYS, Screening
 from tests.stories.namespace_summaries import CONFIGMAP, SUMMARIES, entry, publish, summary, summary_writes
 from tests.stories.shop import (

@@ -18,7 +18,7 @@ from simian_army.faults.kubernetes.common.evictions import evictable_pods, remai
 from simian_army.faults.kubernetes.common.objects import items_at, value_at
 from simian_army.faults.kubernetes.common.pods import pods_on_nodes
 from simian_army.faults.pass_criteria import NODE_LOSS, PARTIAL_NODE_LOSS
-from simian_army.platforms.kubernetes.nodes import Node, NodeNeeds
+from simian_army.platforms.kubernetes.objects.nodes import Node, NodeNeeds
 
 PARTIAL = Param(
     bool, "evict only the pods that every guard allows, and leave the others running", default=False, harsher="lower"

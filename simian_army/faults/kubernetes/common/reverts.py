@@ -10,7 +10,7 @@ from simian_army.core.model.reasons import Code
 from simian_army.core.plugins.ports.kubernetes import KubernetesPort
 from simian_army.core.util.errors import Conflict, Gone, Refused, SimianError, Unknown
 from simian_army.core.util.values import Value, replace
-from simian_army.platforms.kubernetes.marks import same_version
+from simian_army.platforms.kubernetes.records.marks import same_version
 
 TRIES = 5
 """The maximum number of attempts to revert an object that other writers keep changing."""

@@ -8,7 +8,7 @@ from simian_army.core.model.entities import Json
 from simian_army.core.model.kubernetes.services import named_ports_of
 from simian_army.core.util.errors import Refused
 from simian_army.faults.kubernetes.common.objects import items_at
-from simian_army.platforms.kubernetes.pod_states import containers_of
+from simian_army.platforms.kubernetes.objects.pod_states import containers_of
 from simian_army.sidecar.proxy_pod.messages import ProxiedPort
 
 API_PORT = 8474

@@ -35,7 +35,7 @@ from simian_army.faults.kubernetes.latency.proxy_manifests import (
     pod_of,
     spec_of,
 )
-from simian_army.platforms.kubernetes.pod_states import waiting_reason
+from simian_army.platforms.kubernetes.objects.pod_states import waiting_reason
 from simian_army.sidecar.proxy_pod.ending import parse_time
 from simian_army.sidecar.proxy_pod.messages import CONFIRMED, DELAY_UNTIL, ENDING, ProxiedPort, ProxySpec, ProxyStatus
 

@@ -21,7 +21,7 @@ from simian_army.faults.kubernetes.latency.network_policies import PolicyCheck, 
 from simian_army.faults.kubernetes.latency.policy_rules import Port
 from simian_army.faults.kubernetes.latency.proxy_pods import new_selector
 from simian_army.faults.kubernetes.packets.refusals import can_delay_packets
-from simian_army.platforms.kubernetes.pod_states import containers_of
+from simian_army.platforms.kubernetes.objects.pod_states import containers_of
 
 PERMISSIONS = (
     *allow("list", "pods"),

@@ -15,7 +15,7 @@ from simian_army.core.util.values import Value
 from simian_army.faults.kubernetes.common.objects import is_terminating, value_at
 from simian_army.faults.kubernetes.packets.manifest import CONTAINER
 from simian_army.injector.messages import LEASE, InjectorStatus
-from simian_army.platforms.kubernetes.pod_states import waiting_reason
+from simian_army.platforms.kubernetes.objects.pod_states import waiting_reason
 
 FAULT_LABEL = "simian-army/injector"
 POD_LABEL = "simian-army/injector-for"

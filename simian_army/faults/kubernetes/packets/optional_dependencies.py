@@ -9,14 +9,14 @@ from simian_army.core.model.outbound_ports import PORTS_BY_NAME, describe_port
 from simian_army.core.util.text import join_first
 from simian_army.core.util.values import Value
 from simian_army.faults.kubernetes.common.objects import items_at, value_at
-from simian_army.platforms.kubernetes.declared_dependencies import (
+from simian_army.platforms.kubernetes.services.declared_dependencies import (
     DECLARATIONS,
     DEPENDENCIES,
     HOST_AND_PORT,
     MAX_LOOKUPS,
     listed_words,
 )
-from simian_army.platforms.kubernetes.service_names import ServiceName, services_for_host
+from simian_army.platforms.kubernetes.services.service_names import ServiceName, services_for_host
 
 WEB_PORTS = (80, 443)
 

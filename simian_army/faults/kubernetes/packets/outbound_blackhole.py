@@ -23,8 +23,8 @@ from simian_army.faults.kubernetes.packets.base import PodPacketFault
 from simian_army.faults.kubernetes.packets.manifest import addresses
 from simian_army.faults.kubernetes.packets.optional_dependencies import Optionality, find_optionality
 from simian_army.injector.messages import InjectorSpec
+from simian_army.platforms.kubernetes.objects.siblings import find_siblings
 from simian_army.platforms.kubernetes.service_address import workload_of
-from simian_army.platforms.kubernetes.siblings import find_siblings
 
 API_PORTS = (443, 6443)
 """The ports on which the Kubernetes API usually listens."""

@@ -10,7 +10,7 @@ from simian_army.core.model.kubernetes.services import named_ports_of, resolve_p
 from simian_army.core.plugins.ports.kubernetes import KubernetesServicePort
 from simian_army.faults.kubernetes.common.objects import is_terminating, items_at, value_at
 from simian_army.faults.kubernetes.common.pods import is_in_ambient_mesh
-from simian_army.platforms.kubernetes.pod_states import containers_of
+from simian_army.platforms.kubernetes.objects.pod_states import containers_of
 
 MAX_PODS = 20
 """Each pod needs its own injector, whose log the agent polls."""

@@ -18,7 +18,7 @@ from simian_army.core.util.values import Value
 from simian_army.faults.kubernetes.common.objects import value_at
 
 if TYPE_CHECKING:
-    from simian_army.platforms.kubernetes.finder import Finder
+    from simian_army.platforms.kubernetes.workloads.finder import Finder
 
 RUN_LABEL = "simian-army/kept"
 """The label that identifies a backup Secret. Its value is the run ID."""

@@ -30,7 +30,7 @@ from simian_army.features.gameday.objects.messages import LONGEST
 from simian_army.features.gameday.objects.model import Spec
 from simian_army.features.gameday.objects.starts import Starts
 from simian_army.features.gameday.waits import DEFAULT_PATIENCE
-from simian_army.platforms.kubernetes.game_days import GameDayObject, GameDayObjects
+from simian_army.platforms.kubernetes.records.game_days import GameDayObject, GameDayObjects
 from simian_army.results.base.measurements import Measure
 from simian_army.safety.probes.runner import ProbeRunner
 

@@ -30,7 +30,7 @@ from simian_army.features.gameday.objects.orders import NOT_NOW, day_commands, f
 from simian_army.features.gameday.objects.outlook import Known, outlook_of
 from simian_army.features.gameday.objects.starts import Start
 from simian_army.features.gameday.objects.status import NOT_TESTED, as_json, day_status, status_in, with_conditions
-from simian_army.platforms.kubernetes.game_days import GameDayObject, GameDayObjects
+from simian_army.platforms.kubernetes.records.game_days import GameDayObject, GameDayObjects
 from simian_army.scheduler.fire_times import upcoming
 
 LIST_EVERY = 2.0  # seconds; a new object waits this long to be noticed, but each list loads the API server

@@ -34,7 +34,7 @@ from simian_army.features.gameday.log import GameDayLog
 from simian_army.features.gameday.objects.messages import LONGEST
 from simian_army.features.gameday.objects.model import Spec
 from simian_army.features.gameday.objects.starts import Starts, key_of
-from simian_army.platforms.kubernetes.game_days import GameDayObject
+from simian_army.platforms.kubernetes.records.game_days import GameDayObject
 from simian_army.results.runs.game_day_progress import STOP
 from simian_army.scheduler.monkeys import Monkeys
 

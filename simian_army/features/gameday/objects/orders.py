@@ -16,7 +16,7 @@ from simian_army.core.util.text import whole_number
 from simian_army.core.util.values import Value
 from simian_army.features.gameday.control import OrderRequest, give_order, offers
 from simian_army.features.gameday.log import GameDayLog
-from simian_army.platforms.kubernetes.game_days import ORDER, GameDayObject
+from simian_army.platforms.kubernetes.records.game_days import ORDER, GameDayObject
 from simian_army.results.runs.game_day_progress import ORDERS, PAUSE, STOP, GameDayProgress
 
 # The commands that start a game day, either at the step set in the spec or at a given step (as in ``from-2``).

@@ -15,7 +15,7 @@ from simian_army.features.gameday.objects.model import Spec
 from simian_army.features.gameday.objects.orders import StartOrder, is_held_back, release_command
 from simian_army.features.gameday.objects.starts import Start
 from simian_army.features.gameday.objects.status import NOT_TESTED, status_in, timestamp, unfinished_step
-from simian_army.platforms.kubernetes.game_days import GameDayObject
+from simian_army.platforms.kubernetes.records.game_days import GameDayObject
 from simian_army.scheduler.fire_times import Schedule
 
 APPLIED = "applied"

@@ -15,7 +15,7 @@ from simian_army.core.events.event import EventFactory, Phase
 from simian_army.core.events.payloads.runs import SkipData
 from simian_army.core.util.errors import AlreadyThere
 from simian_army.core.util.values import Value
-from simian_army.platforms.kubernetes.game_days import GameDayObject
+from simian_army.platforms.kubernetes.records.game_days import GameDayObject
 
 PREFIX = "gameday-object/"
 """The key prefix of the ledger events that are written when a GameDay resource starts a game day.

@@ -25,7 +25,7 @@ from simian_army.features.gameday.objects.messages import (
     state_message,
     step_message,
 )
-from simian_army.platforms.kubernetes.game_days import GameDayObject
+from simian_army.platforms.kubernetes.records.game_days import GameDayObject
 from simian_army.results.base.measurements import conclusion_of
 from simian_army.results.base.result import REFUSED, sentence
 from simian_army.results.base.run_record import RunRecord

@@ -10,7 +10,7 @@ from simian_army.app.cluster import cluster_settings
 from simian_army.core.model.resilience.model import Detail
 from simian_army.core.util.clock import SystemClock
 from simian_army.core.util.errors import Forbidden, PlatformError
-from simian_army.platforms.kubernetes.halts import HaltAnnotations
+from simian_army.platforms.kubernetes.records.halts import HaltAnnotations
 
 if TYPE_CHECKING:
     from simian_army.config.load import LoadedConfig

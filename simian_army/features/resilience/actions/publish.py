@@ -18,12 +18,12 @@ from simian_army.core.model.resilience.model import ResilienceReport
 from simian_army.core.util.errors import Conflict, Forbidden, Gone, Refused, SimianError, Unknown
 from simian_army.core.util.text import one_line
 from simian_army.core.util.values import Value
-from simian_army.platforms.kubernetes.facts import ANNOTATIONS, at
-from simian_army.platforms.kubernetes.health import motion
-from simian_army.platforms.kubernetes.kinds import PLATFORM
+from simian_army.platforms.kubernetes.api.kinds import PLATFORM
+from simian_army.platforms.kubernetes.objects.facts import ANNOTATIONS, at
+from simian_army.platforms.kubernetes.objects.subjects import subject_facts
 from simian_army.platforms.kubernetes.platform import Kubernetes
-from simian_army.platforms.kubernetes.subjects import subject_facts
 from simian_army.platforms.kubernetes.workload_annotation import ChangedSpec, ChangesSpec, annotate_workload
+from simian_army.platforms.kubernetes.workloads.health import motion
 from simian_army.results.fleet.coverage import MAX_AGE
 from simian_army.results.resilience.closing import without_doubtful_passes
 from simian_army.results.resilience.published import ANNOTATION, Summary, parse_summary, write_summary

@@ -14,7 +14,7 @@ from simian_army.core.util.text import quoted, suggest, whole_number
 from simian_army.core.util.values import Value
 from simian_army.features.summaries.cli.printer import SummaryPrinter, WorkloadFault
 from simian_army.features.summaries.cli.reading import PublishedSummary, read_summaries
-from simian_army.platforms.kubernetes.kinds import KINDS
+from simian_army.platforms.kubernetes.api.kinds import KINDS
 from simian_army.results.fleet.namespace_summary import WorkloadSummary
 from simian_army.terminal import output
 from simian_army.terminal.kubectl.cluster import Cluster

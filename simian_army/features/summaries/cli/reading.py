@@ -9,8 +9,8 @@ from simian_army.core.model.entities import Json
 from simian_army.core.util.errors import PlatformError
 from simian_army.core.util.text import quoted
 from simian_army.core.util.values import Value
-from simian_army.platforms.kubernetes.settings import summary_name
-from simian_army.platforms.kubernetes.summary_configmaps import SUMMARY_KEY, SUMMARY_LABEL, UPDATED_KEY
+from simian_army.platforms.kubernetes.api.settings import summary_name
+from simian_army.platforms.kubernetes.records.summary_configmaps import SUMMARY_KEY, SUMMARY_LABEL, UPDATED_KEY
 from simian_army.results.fleet.namespace_summary import NamespaceSummary, check_time, decode_summary
 from simian_army.terminal.kubectl.cluster import Cluster
 

@@ -16,7 +16,7 @@ from simian_army.core.util.text import join_first
 from simian_army.features.resilience.replicas.kubernetes.likeness import SCC
 from simian_army.features.resilience.replicas.kubernetes.manifest import GATE, PodDesign
 from simian_army.features.resilience.replicas.kubernetes.workload import NEEDS_LINUX, runs_on_windows
-from simian_army.platforms.kubernetes.facts import at, items_at
+from simian_army.platforms.kubernetes.objects.facts import at, items_at
 
 WEBHOOKS = "mutatingwebhookconfigurations.admissionregistration.k8s.io"
 

@@ -8,8 +8,8 @@ from simian_army.core.model.resilience.model import ResilienceReport
 from simian_army.core.model.resilience.routes import REQUESTS
 from simian_army.features.resilience.replicas.kubernetes.dependencies import Redirect
 from simian_army.features.resilience.replicas.kubernetes.workload import Workload
-from simian_army.platforms.kubernetes.declared_dependencies import DEPENDENCIES
 from simian_army.platforms.kubernetes.service_address import REQUEST, is_path
+from simian_army.platforms.kubernetes.services.declared_dependencies import DEPENDENCIES
 
 
 def matching_annotations(

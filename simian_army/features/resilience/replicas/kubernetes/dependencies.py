@@ -20,15 +20,15 @@ from simian_army.features.resilience.planning.plan import MAX_DEPENDENCIES, Depe
 from simian_army.features.resilience.replicas.kubernetes.endpoint import tcp_ports
 from simian_army.features.resilience.replicas.kubernetes.mesh import describe_interception
 from simian_army.features.resilience.replicas.kubernetes.workload import Workload
-from simian_army.platforms.kubernetes.declared_dependencies import (
+from simian_army.platforms.kubernetes.objects.facts import at, items_at
+from simian_army.platforms.kubernetes.services.declared_dependencies import (
     DECLARATIONS,
     DEPENDENCIES,
     HOST_AND_PORT,
     MAX_LOOKUPS,
 )
-from simian_army.platforms.kubernetes.facts import at, items_at
-from simian_army.platforms.kubernetes.references import References
-from simian_army.platforms.kubernetes.service_names import ServiceName
+from simian_army.platforms.kubernetes.services.references import References
+from simian_army.platforms.kubernetes.services.service_names import ServiceName
 
 ENDPOINT_SLICES = "endpointslices.discovery.k8s.io"
 

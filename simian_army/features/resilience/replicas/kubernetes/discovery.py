@@ -20,8 +20,8 @@ from simian_army.features.resilience.replicas.kubernetes.dependencies import Fin
 from simian_army.features.resilience.replicas.kubernetes.endpoint import port_number, tcp_ports
 from simian_army.features.resilience.replicas.kubernetes.mesh import TUNNEL_PORT, ZTUNNEL
 from simian_army.features.resilience.replicas.kubernetes.planning import PodPlan
-from simian_army.platforms.kubernetes.declared_dependencies import MAX_LOOKUPS
-from simian_army.platforms.kubernetes.facts import at, items_at
+from simian_army.platforms.kubernetes.objects.facts import at, items_at
+from simian_army.platforms.kubernetes.services.declared_dependencies import MAX_LOOKUPS
 
 
 class ServiceDirectory(Struct):

@@ -6,8 +6,8 @@ import re
 
 from simian_army.core.model.entities import Json
 from simian_army.core.model.kubernetes.label_selectors import Labels
-from simian_army.platforms.kubernetes.facts import at, items_at
-from simian_army.platforms.kubernetes.pod_states import containers_of
+from simian_army.platforms.kubernetes.objects.facts import at, items_at
+from simian_army.platforms.kubernetes.objects.pod_states import containers_of
 
 _ANNOTATION = "simian-army/replica-labels"
 

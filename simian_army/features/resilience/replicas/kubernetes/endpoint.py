@@ -18,10 +18,10 @@ from simian_army.features.resilience.planning.options import TestOptions
 from simian_army.features.resilience.planning.plan import Endpoint, candidate_paths
 from simian_army.features.resilience.replicas.kubernetes.secret_headers import SecretHeader, find_secret_headers
 from simian_army.features.resilience.replicas.kubernetes.workload import Workload
-from simian_army.platforms.kubernetes.facts import at, items_at
-from simian_army.platforms.kubernetes.pod_states import containers_of
+from simian_army.platforms.kubernetes.objects.facts import at, items_at
+from simian_army.platforms.kubernetes.objects.pod_states import containers_of
 from simian_army.platforms.kubernetes.service_address import REQUEST, annotated_path, is_path, ranked_services
-from simian_army.platforms.kubernetes.workload_facts import is_for_clients
+from simian_army.platforms.kubernetes.workloads.workload_facts import is_for_clients
 
 PROBES = ("readinessProbe", "livenessProbe", "startupProbe")
 HEADER = re.compile(r"[A-Za-z0-9!#$%&'*+.^_`|~-]{1,100}: [ -~]{0,8000}")

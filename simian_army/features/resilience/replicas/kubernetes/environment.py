@@ -11,8 +11,8 @@ from simian_army.core.util.errors import Refused
 from simian_army.core.util.printed_commands import kubectl, setting
 from simian_army.core.util.text import join_first, quoted
 from simian_army.features.resilience.replicas.kubernetes.workload import Workload
-from simian_army.platforms.kubernetes.facts import at, items_at
-from simian_army.platforms.kubernetes.pod_states import containers_of
+from simian_army.platforms.kubernetes.objects.facts import at, items_at
+from simian_army.platforms.kubernetes.objects.pod_states import containers_of
 
 _EXAMPLE = '{"RUN_WORKERS": "false"}'
 

@@ -7,7 +7,7 @@ from collections.abc import Sequence
 from simian_army.core.model.entities import Json
 from simian_army.features.resilience.replicas.kubernetes.lifecycle import REPORTING_DELAY, probe_window
 from simian_army.features.resilience.replicas.kubernetes.pod_status import long_running, unix_time, with_event
-from simian_army.platforms.kubernetes.facts import at
+from simian_army.platforms.kubernetes.objects.facts import at
 
 ALLOWANCE = 25
 """How many Events the kubelet sends about one pod, including repeats, before it sends only one every five minutes.

@@ -16,8 +16,8 @@ from simian_army.core.plugins.ports.kubernetes import KubernetesResiliencePort
 from simian_army.core.util.errors import LedgerError, PlatformError
 from simian_army.core.util.text import maybe_quoted
 from simian_army.features.resilience.replicas.kubernetes.discovery import PodDiscovery
-from simian_army.platforms.kubernetes.facts import at
-from simian_army.platforms.kubernetes.footprint import read_footprint
+from simian_army.platforms.kubernetes.objects.facts import at
+from simian_army.platforms.kubernetes.workloads.footprint import read_footprint
 
 _MARKED_KINDS = ("Service", "Pod", "Deployment", "NetworkPolicy")
 """The kinds that faults mark, and that a user who runs tests can usually list."""

@@ -16,7 +16,7 @@ from simian_army.features.resilience.replicas.kubernetes.mesh import MESH_LABELS
 from simian_army.features.resilience.replicas.kubernetes.scheduling import repelling_selectors
 from simian_army.features.resilience.replicas.kubernetes.surroundings import Surroundings
 from simian_army.features.resilience.replicas.kubernetes.workload import HASH, Workload, owner_selector
-from simian_army.platforms.kubernetes.facts import at, items_at
+from simian_army.platforms.kubernetes.objects.facts import at, items_at
 
 PLUGIN_POLICIES = ("ciliumnetworkpolicies.cilium.io", "networkpolicies.crd.projectcalico.org")
 CLUSTER_POLICIES = (

@@ -7,7 +7,7 @@ from collections.abc import Sequence
 
 from simian_army.core.model.entities import Json
 from simian_army.features.resilience.observations.lifecycle import Lifecycle
-from simian_army.platforms.kubernetes.facts import at, items_at
+from simian_army.platforms.kubernetes.objects.facts import at, items_at
 
 GRACE = "terminationGracePeriodSeconds"
 REPORTING_DELAY = 4.0

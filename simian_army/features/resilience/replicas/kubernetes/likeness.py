@@ -11,8 +11,8 @@ from simian_army.core.model.entities import Json
 from simian_army.core.model.resilience.model import Detail
 from simian_army.core.util.values import Value
 from simian_army.features.resilience.replicas.kubernetes.pod_status import statuses_of
-from simian_army.platforms.kubernetes.facts import at, items_at
-from simian_army.platforms.kubernetes.pod_states import containers_of
+from simian_army.platforms.kubernetes.objects.facts import at, items_at
+from simian_army.platforms.kubernetes.objects.pod_states import containers_of
 
 SCC = "openshift.io/scc"
 """The annotation in which OpenShift records the security context constraint (SCC) that admitted a pod."""

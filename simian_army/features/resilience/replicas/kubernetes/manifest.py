@@ -25,8 +25,8 @@ from simian_army.features.resilience.replicas.kubernetes.resources import budget
 from simian_army.features.resilience.replicas.kubernetes.scheduling import relax_anti_affinity
 from simian_army.features.resilience.replicas.kubernetes.secret_headers import volume_source
 from simian_army.features.resilience.replicas.kubernetes.telemetry import tag_telemetry
-from simian_army.platforms.kubernetes.facts import at, items_at
-from simian_army.platforms.kubernetes.pod_states import containers_of
+from simian_army.platforms.kubernetes.objects.facts import at, items_at
+from simian_army.platforms.kubernetes.objects.pod_states import containers_of
 
 GATE = "simian-army.io/never-ready"
 LOOPBACK = "127.0.1.1"

@@ -9,8 +9,8 @@ from simian_army.core.model.entities import Json
 from simian_army.core.plugins.ports.kubernetes import KubernetesResiliencePort
 from simian_army.core.util.errors import PlatformError
 from simian_army.features.resilience.replicas.kubernetes.workload import Workload
-from simian_army.platforms.kubernetes.facts import at
-from simian_army.platforms.kubernetes.pod_states import containers_of
+from simian_army.platforms.kubernetes.objects.facts import at
+from simian_army.platforms.kubernetes.objects.pod_states import containers_of
 
 ZTUNNEL = "ztunnel"
 """The proxy of Istio's ambient mode. It runs on the node, but opens its sockets inside the pod."""

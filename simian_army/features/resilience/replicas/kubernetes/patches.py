@@ -19,8 +19,8 @@ from simian_army.features.resilience.fixes import (
     TcpProbe,
 )
 from simian_army.features.resilience.replicas.kubernetes.lifecycle import GRACE, grace_of, only_sleeps, sleep_of
-from simian_army.platforms.kubernetes.facts import at, items_at
-from simian_army.platforms.kubernetes.pod_states import containers_of
+from simian_army.platforms.kubernetes.objects.facts import at, items_at
+from simian_army.platforms.kubernetes.objects.pod_states import containers_of
 
 START_SECONDS = 300
 """How long the patched startup probe allows for a start. The test itself waits no longer (``START_LIMIT``)."""

@@ -39,8 +39,8 @@ from simian_army.features.resilience.replicas.kubernetes.telemetry import teleme
 from simian_army.features.resilience.replicas.kubernetes.workload import Workload, read_references, read_workload
 from simian_army.features.resilience.replicas.kubernetes.write_consent import expect_permitted
 from simian_army.features.resilience.selection import select_experiments
-from simian_army.platforms.kubernetes.facts import at, items_at
-from simian_army.platforms.kubernetes.references import References
+from simian_army.platforms.kubernetes.objects.facts import at, items_at
+from simian_army.platforms.kubernetes.services.references import References
 
 ACCEPT_ERRORS = "simian-army/accept-test-errors"
 """The annotation with which an owner accepts that the errors of scheduled tests may appear in the service's metrics."""

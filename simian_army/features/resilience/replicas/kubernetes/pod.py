@@ -25,8 +25,8 @@ from simian_army.features.resilience.replicas.kubernetes.events import (
     unverified_hook,
 )
 from simian_army.features.resilience.replicas.kubernetes.lifecycle import grace_of, lifecycle_of
-from simian_army.platforms.kubernetes.facts import at, items_at
-from simian_army.platforms.kubernetes.pod_states import waiting_reason
+from simian_army.platforms.kubernetes.objects.facts import at, items_at
+from simian_army.platforms.kubernetes.objects.pod_states import waiting_reason
 
 EVENTS_EVERY = 2.0
 """The shortest time between reads of the pod's Events, in seconds. Each read scans all Events in the namespace."""

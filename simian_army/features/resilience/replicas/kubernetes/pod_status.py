@@ -13,8 +13,8 @@ from simian_army.core.model.resilience.names import SIDECAR
 from simian_army.features.resilience.observations.lifecycle import HookFailure, Termination
 from simian_army.features.resilience.observations.timeline import Restart
 from simian_army.features.resilience.replicas.kubernetes.lifecycle import only_sleeps
-from simian_army.platforms.kubernetes.facts import at, items_at
-from simian_army.platforms.kubernetes.pod_states import containers_of
+from simian_army.platforms.kubernetes.objects.facts import at, items_at
+from simian_army.platforms.kubernetes.objects.pod_states import containers_of
 
 # a JVM also returns 143 after its shutdown hooks
 _KILLED = 137

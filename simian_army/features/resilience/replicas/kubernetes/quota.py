@@ -13,7 +13,7 @@ from simian_army.core.util.errors import Refused
 from simian_army.core.util.printed_commands import setting
 from simian_army.core.util.text import counted
 from simian_army.features.resilience.replicas.kubernetes.resources import budget_with_sidecar, format_quantity
-from simian_army.platforms.kubernetes.facts import at, items_at
+from simian_army.platforms.kubernetes.objects.facts import at, items_at
 
 
 def expect_headroom(quotas: Sequence[Json], replica: Json, surge: int, sidecar: Json, priority_class: str) -> None:

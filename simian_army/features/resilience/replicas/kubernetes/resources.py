@@ -11,7 +11,7 @@ from simian_army.core.model.kubernetes.capacity import pod_total
 from simian_army.core.model.kubernetes.rules import parse_quantity
 from simian_army.core.model.resilience.settings import SIDECAR_LIMITS, SIDECAR_REQUESTS, ResilienceSettings
 from simian_army.core.util.errors import Refused
-from simian_army.platforms.kubernetes.facts import at, items_at
+from simian_army.platforms.kubernetes.objects.facts import at, items_at
 
 _MEBIBYTE = 2**20
 _MILLI = Decimal("0.001")

@@ -11,7 +11,7 @@ from simian_army.core.model.resilience.model import Detail
 from simian_army.core.plugins.ports.kubernetes import KubernetesResiliencePort
 from simian_army.core.util.errors import Forbidden, PlatformError, Refused
 from simian_army.core.util.printed_commands import kubectl
-from simian_army.platforms.kubernetes.facts import at, items_at
+from simian_army.platforms.kubernetes.objects.facts import at, items_at
 
 PRIORITY_CLASSES = "priorityclasses.scheduling.k8s.io"
 REQUIRED = "requiredDuringSchedulingIgnoredDuringExecution"

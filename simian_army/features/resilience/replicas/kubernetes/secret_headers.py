@@ -11,7 +11,7 @@ from simian_army.core.model.resilience.names import SECRET_HEADERS
 from simian_army.core.util.errors import Refused, UsageError
 from simian_army.core.util.values import Value
 from simian_army.features.resilience.planning.options import TestOptions
-from simian_army.platforms.kubernetes.facts import at
+from simian_army.platforms.kubernetes.objects.facts import at
 
 MAX_HEADERS = 10
 """The most Secret references that an annotation may add to the test pod. A login needs only a few headers."""

@@ -11,7 +11,7 @@ from simian_army.core.util.errors import Forbidden, PlatformError
 from simian_army.core.util.values import Value
 from simian_army.features.resilience.replicas.kubernetes.mesh import find_proxy, read_mesh_policies
 from simian_army.features.resilience.replicas.kubernetes.workload import Workload
-from simian_army.platforms.kubernetes.facts import at, items_at, ready
+from simian_army.platforms.kubernetes.objects.facts import at, items_at, ready
 
 AUTOSCALERS = "horizontalpodautoscalers.autoscaling"
 SECURITY_GROUPS = "securitygrouppolicies.vpcresources.k8s.aws"

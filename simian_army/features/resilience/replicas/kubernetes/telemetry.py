@@ -9,8 +9,8 @@ from typing import Any
 
 from simian_army.core.model.entities import Json
 from simian_army.core.util.values import Value
-from simian_army.platforms.kubernetes.facts import at, items_at
-from simian_army.platforms.kubernetes.pod_states import containers_of
+from simian_army.platforms.kubernetes.objects.facts import at, items_at
+from simian_army.platforms.kubernetes.objects.pod_states import containers_of
 
 TAG = "simian_army.test"
 """The name of the resource attribute or tag. Its value is ``true``."""

@@ -11,11 +11,11 @@ from simian_army.core.model.kubernetes.label_selectors import Labels, selector_t
 from simian_army.core.plugins.ports.kubernetes import KubernetesResiliencePort
 from simian_army.core.util.errors import Refused
 from simian_army.core.util.values import Value
-from simian_army.platforms.kubernetes.declared_dependencies import listed_words
-from simian_army.platforms.kubernetes.facts import at, items_at
-from simian_army.platforms.kubernetes.pod_settings import used_config_maps
-from simian_army.platforms.kubernetes.pod_states import containers_of
-from simian_army.platforms.kubernetes.references import MAX_CONFIG_MAPS, References, find_references
+from simian_army.platforms.kubernetes.objects.facts import at, items_at
+from simian_army.platforms.kubernetes.objects.pod_settings import used_config_maps
+from simian_army.platforms.kubernetes.objects.pod_states import containers_of
+from simian_army.platforms.kubernetes.services.declared_dependencies import listed_words
+from simian_army.platforms.kubernetes.services.references import MAX_CONFIG_MAPS, References, find_references
 
 HASH = "pod-template-hash"
 """How the key of the label ends that tells the revisions of a Deployment or Rollout apart."""

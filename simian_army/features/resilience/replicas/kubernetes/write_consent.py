@@ -9,7 +9,7 @@ from simian_army.core.model.entities import Json
 from simian_army.core.model.resilience.routes import HttpRequest
 from simian_army.core.util.errors import Refused
 from simian_army.core.util.printed_commands import kubectl
-from simian_army.platforms.kubernetes.facts import at
+from simian_army.platforms.kubernetes.objects.facts import at
 
 WRITES = "simian-army/writes"
 """Its value lists methods and paths, such as ``POST /orders, PUT /cart``."""

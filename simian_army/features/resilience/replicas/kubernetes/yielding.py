@@ -17,7 +17,7 @@ from simian_army.features.resilience.replica import NotTested
 from simian_army.features.resilience.replicas.kubernetes.pod import RunningPod
 from simian_army.features.resilience.replicas.kubernetes.surroundings import find_cordoned
 from simian_army.features.resilience.replicas.kubernetes.workload import Workload
-from simian_army.platforms.kubernetes.facts import at, items_at
+from simian_army.platforms.kubernetes.objects.facts import at, items_at
 
 CHECK_EVERY = 5.0
 """The seconds between checks. Each one queries the API server, but a real replica must not wait long for its place."""

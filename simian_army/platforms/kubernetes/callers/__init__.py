@@ -1,0 +1,1 @@
+"""Find the workloads that call a Service, at any depth."""

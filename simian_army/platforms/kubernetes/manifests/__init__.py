@@ -1,0 +1,1 @@
+"""Treat manifest files as if they were a cluster."""

@@ -1,0 +1,1 @@
+"""Follow what happens to pods during a fault."""

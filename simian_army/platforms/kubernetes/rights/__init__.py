@@ -1,0 +1,1 @@
+"""Compute, generate and check RBAC permissions."""

@@ -1,0 +1,1 @@
+"""Match Services with the pods behind them, and with the names that refer to them."""
