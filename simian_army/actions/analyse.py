@@ -9,9 +9,9 @@ from simian_army.actions.recovered_faults import close_recovered_faults
 from simian_army.agent.deleted_workloads import is_deleted
 from simian_army.app.cluster import kubernetes_of
 from simian_army.app.context import Context
-from simian_army.app.failing_workloads import read_failing
 from simian_army.app.notices import sending_notices
 from simian_army.app.platforms import connect
+from simian_army.app.queries.failing_workloads import read_failing
 from simian_army.core.events.attempts import Attempt
 from simian_army.core.events.event import AuditEvent, Phase, Run
 from simian_army.core.events.payloads.findings import WriteOffData

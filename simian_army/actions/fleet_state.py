@@ -9,9 +9,9 @@ from simian_army.actions.check.earlier_ledgers import ForgottenLedger
 from simian_army.actions.open_days import OpenDay
 from simian_army.agent.config_in_force import Leader
 from simian_army.app.context import Context
-from simian_army.app.current_blackout import CurrentBlackout
-from simian_army.app.failing_workloads import FailingWorkloads
 from simian_army.app.limits import budget_guard
+from simian_army.app.queries.current_blackout import CurrentBlackout
+from simian_army.app.queries.failing_workloads import FailingWorkloads
 from simian_army.core.events.event import Phase
 from simian_army.core.events.payloads.runs import RunData
 from simian_army.core.model.entities import Halt

@@ -15,9 +15,9 @@ from typing import TYPE_CHECKING, Any
 
 from simian_army.agent.agent import Agent, Trigger
 from simian_army.app.cached_read import CachedRead
-from simian_army.app.coverage import read_coverage
 from simian_army.app.fleet import Fleet
 from simian_army.app.notices import check_notifiers, notifications_of, subscriptions_of
+from simian_army.app.queries.coverage import read_coverage
 from simian_army.core.events.event import AuditEvent, Listener, Phase, notify_all
 from simian_army.core.util.clock import Clock, SystemClock
 from simian_army.core.util.errors import ConfigError, LedgerError, SimianError

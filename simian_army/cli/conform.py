@@ -14,8 +14,8 @@ from typing import Annotated
 import typer
 
 from simian_army.app.context import open_context, read_config_for_reading
-from simian_army.app.coverage import read_coverage
 from simian_army.app.fleet import Fleet, build_fleet
+from simian_army.app.queries.coverage import read_coverage
 from simian_army.app.resilience.weaknesses import find_weaknesses
 from simian_army.config.load import load_monkeys
 from simian_army.config.plugin_checks import check_use

@@ -11,10 +11,10 @@ import typer
 
 from simian_army.actions.cluster_agent import agent_with_other_ledger
 from simian_army.app.context import Context, open_context, read_config_for_reading
-from simian_army.app.coverage import read_coverage
-from simian_army.app.dependency_impact import read_impact
 from simian_army.app.fleet import Fleet, build_fleet
-from simian_army.app.journey_tables import read_journey_table
+from simian_army.app.queries.coverage import read_coverage
+from simian_army.app.queries.dependency_impact import read_impact
+from simian_army.app.queries.journey_tables import read_journey_table
 from simian_army.cli.common.impact_output import print_impact
 from simian_army.cli.coverage_screen import print_coverage
 from simian_army.core.util.clock import SystemClock

@@ -19,7 +19,7 @@ from simian_army.actions.lead_fleet import wait_until_settled
 from simian_army.agent.resilience import monkey_for_test
 from simian_army.app.build import App, build_app
 from simian_army.app.context import open_context, read_config
-from simian_army.app.journey_tables import find_journey
+from simian_army.app.queries.journey_tables import find_journey
 from simian_army.core.events.event import AuditEvent, Phase
 from simian_army.core.events.payloads.base import EventData
 from simian_army.core.events.payloads.faults import EndData

@@ -14,9 +14,9 @@ from icalendar import Calendar, Event
 from simian_army.actions.recovered_faults import with_health_check
 from simian_army.app.context import open_context, read_config_for_reading
 from simian_army.app.fleet import Fleet, build_fleet
-from simian_army.app.outlook import Outlook, read_outlooks
+from simian_army.app.queries.outlook import Outlook, read_outlooks
+from simian_army.app.queries.schedule_warnings import schedule_fixes
 from simian_army.app.retests import failure_watcher
-from simian_army.app.schedule_warnings import schedule_fixes
 from simian_army.cli.common.names import with_short_names
 from simian_army.cli.plan_screen import print_summary
 from simian_army.cli.why import note_other_configuration

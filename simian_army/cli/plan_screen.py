@@ -8,8 +8,8 @@ from datetime import datetime, timedelta, tzinfo
 from simian_army.app.fleet import Fleet
 from simian_army.app.limits import paused_monkeys, read_pauses
 from simian_army.app.monkeys import next_runs
-from simian_army.app.outlook import Outlook
-from simian_army.app.schedule_warnings import schedule_fixes
+from simian_army.app.queries.outlook import Outlook
+from simian_army.app.queries.schedule_warnings import schedule_fixes
 from simian_army.cli.common.denied import denial_label, describe_denied, print_pauses
 from simian_army.cli.common.names import with_short_names
 from simian_army.core.model.targets import describe_selectors

@@ -12,10 +12,10 @@ import typer
 from simian_army.actions.recovered_faults import with_health_check
 from simian_army.actions.report import events_of
 from simian_army.app.context import Context, open_context, read_config_for_reading
-from simian_army.app.coverage import read_coverage
 from simian_army.app.fleet import build_fleet
-from simian_army.app.journey_tables import read_journey_tables
 from simian_army.app.limits import read_pauses
+from simian_army.app.queries.coverage import read_coverage
+from simian_army.app.queries.journey_tables import read_journey_tables
 from simian_army.core.util.errors import SimianError, UsageError
 from simian_army.core.util.printed_commands import (
     UNKNOWN,

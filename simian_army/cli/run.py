@@ -21,7 +21,7 @@ from simian_army.app.build import build_app
 from simian_army.app.context import open_context, read_config
 from simian_army.app.monitoring import start_monitoring
 from simian_army.app.monkeys import next_runs
-from simian_army.app.schedule_warnings import schedule_warnings
+from simian_army.app.queries.schedule_warnings import schedule_warnings
 from simian_army.cli.common.allocator import COLLECTION_INTERVAL, GarbageCollector, tune_malloc
 from simian_army.cli.common.coming import next_run_text
 from simian_army.cli.common.feature_tasks import feature_tasks

@@ -18,10 +18,10 @@ from simian_army.actions.recovered_faults import with_health_check
 from simian_army.agent.config_in_force import Leader, find_leader
 from simian_army.app.cached_read import CachedRead
 from simian_army.app.context import Context, open_context, read_config_for_reading
-from simian_army.app.failing_workloads import PATIENCE, FailingWorkloads, read_failing
 from simian_army.app.halt_sources import open_halts
 from simian_army.app.limits import stage_tracker
 from simian_army.app.platforms import connect
+from simian_army.app.queries.failing_workloads import PATIENCE, FailingWorkloads, read_failing
 from simian_army.app.watchdog import read_records
 from simian_army.cli.common.coming import Coming, print_coming, read_coming
 from simian_army.cli.common.names import with_short_names
@@ -115,8 +115,8 @@ def _reading_count(context: Context) -> Iterator[Callable[[], str]]:
 
     def read() -> str:
         # `--json` starts faster without these.
-        from simian_army.app.coverage import read_coverage
         from simian_army.app.fleet import build_fleet
+        from simian_army.app.queries.coverage import read_coverage
 
         with build_fleet(context, snapshot=True) as fleet:
             coverage = read_coverage(fleet)

@@ -19,11 +19,11 @@ from simian_army.app.context import open_context, read_config_for_reading
 from simian_army.app.fleet import Fleet, build_fleet
 from simian_army.app.limits import paused_monkeys, read_pauses
 from simian_army.app.platforms import command_builder, describe_unsearched
+from simian_army.app.queries.schedule_warnings import schedule_fixes
+from simian_army.app.queries.tested_workloads import find_tested
+from simian_army.app.queries.workload_views import read_workload_view
 from simian_army.app.resilience.weaknesses import find_weaknesses
 from simian_army.app.retests import failure_watcher
-from simian_army.app.schedule_warnings import schedule_fixes
-from simian_army.app.tested_workloads import find_tested
-from simian_army.app.workload_views import read_workload_view
 from simian_army.app.workloads import search_cluster
 from simian_army.cli.common.denied import describe_denied, print_pauses
 from simian_army.cli.common.names import with_short_names

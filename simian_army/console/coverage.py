@@ -8,7 +8,7 @@ from functools import lru_cache, partial
 from markupsafe import Markup
 
 from simian_army.app.cached_read import CachedRead
-from simian_army.app.coverage import read_coverage
+from simian_army.app.queries.coverage import read_coverage
 from simian_army.console.model import Console, View
 from simian_army.core.events.event import Phase
 from simian_army.core.util.text import MAX_NAME, one_line

@@ -5,9 +5,9 @@ from __future__ import annotations
 from collections.abc import Mapping
 from functools import partial
 
-from simian_army.app.dependency_impact import read_dependencies, read_impact
 from simian_army.app.fleet import Fleet
-from simian_army.app.journey_tables import read_journey_tables
+from simian_army.app.queries.dependency_impact import read_dependencies, read_impact
+from simian_army.app.queries.journey_tables import read_journey_tables
 from simian_army.console.model import Console, View
 from simian_army.core.util.errors import UsageError
 from simian_army.core.util.text import MAX_NAME, join_first, one_line

@@ -19,8 +19,8 @@ from simian_army.app.actors import ANONYMOUS
 from simian_army.app.blackouts import blackout_guard
 from simian_army.app.cached_read import CachedRead
 from simian_army.app.context import Context
-from simian_army.app.current_blackout import CurrentBlackout, read_blackout
-from simian_army.app.failing_workloads import FailingWorkloads, read_failing
+from simian_army.app.queries.current_blackout import CurrentBlackout, read_blackout
+from simian_army.app.queries.failing_workloads import FailingWorkloads, read_failing
 from simian_army.console.approvals import APPROVE, may_offer_approval
 from simian_army.console.attribution import groups_around, has_lasting_harm, namespaces_of, who_is_behind
 from simian_army.console.coverage import MAX_AGE, CoverageSource, map_values

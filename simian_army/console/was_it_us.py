@@ -18,7 +18,7 @@ from simian_army.app.cluster import KUBERNETES
 from simian_army.app.context import Context
 from simian_army.app.fleet import Fleet
 from simian_army.app.platforms import command_builder, describe_unsearched
-from simian_army.app.schedule_warnings import schedule_fixes
+from simian_army.app.queries.schedule_warnings import schedule_fixes
 from simian_army.console.attribution import (
     AROUND,
     AS_CALLER,

@@ -9,9 +9,9 @@ from msgspec import Struct, field
 
 from simian_army.actions.fleet_state import FleetState
 from simian_army.app.cached_read import CachedRead
+from simian_army.app.queries.workload_history import WorkloadActivity
+from simian_army.app.queries.workload_views import screen_workload, with_halts
 from simian_army.app.retests import read_retest_statuses
-from simian_army.app.workload_history import WorkloadActivity
-from simian_army.app.workload_views import screen_workload, with_halts
 from simian_army.console.model import Console
 from simian_army.core.events.event import Phase
 from simian_army.core.util.values import Value, replace

@@ -3,8 +3,8 @@
 from collections.abc import Iterator
 
 from simian_army.app.fleet import Fleet
-from simian_army.app.journey_tables import find_journey
 from simian_army.app.journey_traffic import find_objection
+from simian_army.app.queries.journey_tables import find_journey
 from simian_army.core.model.entities import ASKED, NOTE, Evidence
 from simian_army.core.model.journeys import BASELINE_VISITS, JourneyReach, probe_name
 from simian_army.core.model.reasons import Code

@@ -16,7 +16,7 @@ from zoneinfo import ZoneInfo
 from simian_army.actions.check.by_hand import bypassed_limits
 from simian_army.actions.check.eligibility import never_eligible, turned_off_by_labels
 from simian_army.actions.check.reach import groups_at_minimum, limits_on_reach, selection_too_small
-from simian_army.app.schedule_warnings import schedule_warnings
+from simian_army.app.queries.schedule_warnings import schedule_warnings
 from simian_army.config.plugin_checks import fault_names, likely_typos
 from simian_army.core.model.entities import ASKED, Evidence, Target
 from simian_army.core.model.kubernetes.workload_facts import SOURCES

@@ -13,8 +13,8 @@ from simian_army.agent.awaited_runs import AwaitedRun, read_awaited_runs
 from simian_army.agent.config_in_force import Leader
 from simian_army.app.blackouts import blackout_guard
 from simian_army.app.context import Context
-from simian_army.app.current_blackout import CurrentBlackout, read_blackout
 from simian_army.app.monkeys import next_runs
+from simian_army.app.queries.current_blackout import CurrentBlackout, read_blackout
 from simian_army.core.util.grouping import group_by
 from simian_army.core.util.text import join_first
 from simian_army.core.util.values import Value

@@ -15,8 +15,8 @@ from simian_army.agent.game_day_steps import Step
 from simian_army.agent.temporary_monkeys import monkey_for_step
 from simian_army.app.cluster import kubernetes_of
 from simian_army.app.fleet import Fleet
-from simian_army.app.journey_tables import find_journey, read_journey_table
 from simian_army.app.journey_traffic import find_objection
+from simian_army.app.queries.journey_tables import find_journey, read_journey_table
 from simian_army.config.gameday import MOST_STEPS
 from simian_army.core.model.denial_keys import explain
 from simian_army.core.model.entities import Decision, Fault, Target

@@ -10,7 +10,7 @@ from simian_army.actions.open_days import open_days
 from simian_army.actions.report import read_views
 from simian_army.app.context import Context
 from simian_army.app.fleet import build_fleet
-from simian_army.app.journey_tables import read_journey_table
+from simian_army.app.queries.journey_tables import read_journey_table
 from simian_army.core.events.event import AuditEvent, Phase
 from simian_army.core.events.payloads.game_days import GameDayData, PlannedStep, WaitData
 from simian_army.core.events.payloads.older_keys import STATES

@@ -8,7 +8,7 @@ from typing import TYPE_CHECKING, cast
 from simian_army.agent.agent import LeaderTask
 from simian_army.app.build import App
 from simian_army.app.cluster import KUBERNETES
-from simian_army.app.workload_history import WorkloadActivity
+from simian_army.app.queries.workload_history import WorkloadActivity
 from simian_army.features.summaries.publisher import SummaryPublisher
 
 if TYPE_CHECKING:

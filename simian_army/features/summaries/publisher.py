@@ -11,9 +11,9 @@ from msgspec import Struct, field
 
 from simian_army.agent.failure_watcher import FailureWatcher
 from simian_army.app.fleet import Fleet
-from simian_army.app.screening import MonkeyScreening, combine, screen_workloads
-from simian_army.app.workload_history import WorkloadActivity
-from simian_army.app.workload_views import survey_halts, with_halts
+from simian_army.app.queries.screening import MonkeyScreening, combine, screen_workloads
+from simian_army.app.queries.workload_history import WorkloadActivity
+from simian_army.app.queries.workload_views import survey_halts, with_halts
 from simian_army.core.events.analyses import is_analysis
 from simian_army.core.events.event import Phase
 from simian_army.core.model.targets import group_label

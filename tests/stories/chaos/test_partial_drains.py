@@ -4,7 +4,7 @@ import json
 
 import pytest
 
-from simian_army.app.coverage import read_coverage
+from simian_army.app.queries.coverage import read_coverage
 from simian_army.core.events.event import Phase
 from simian_army.core.events.payloads.results import OutcomeData
 from simian_army.core.model.targets import HALT

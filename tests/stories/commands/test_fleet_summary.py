@@ -7,7 +7,7 @@ from pathlib import Path
 
 import pytest
 
-from simian_army.app import failing_workloads
+from simian_army.app.queries import failing_workloads
 from simian_army.cli.common import summary_output
 from simian_army.embedded.kube.request import Request
 from simian_army.embedded.kube.store import Key

@@ -4,7 +4,7 @@ from collections.abc import Iterator
 
 import pytest
 
-from simian_army.app import outlook
+from simian_army.app.queries import outlook
 from tests.stories.large_fleet import LargeFleet, open_large_fleet
 from tools.cluster.waiting import BUSY
 

@@ -7,8 +7,8 @@ from typing import Any
 import pytest
 
 from simian_army.app.context import read_config
+from simian_army.app.queries.workload_views import read_workload_view
 from simian_army.app.without_ledger import open_uninstaller
-from simian_army.app.workload_views import read_workload_view
 from simian_army.cli.check import check
 from simian_army.platforms.kubernetes.api.kinds import CRD, POLICY_REPORTS, Kind
 from tests.stories.shop import EVICT_PODS, Shop, denials, disruption_budget, run_monkey

@@ -7,7 +7,7 @@ from urllib.request import Request, urlopen
 import pytest
 
 from simian_army.agent.temporary_monkeys import monkey_for_request
-from simian_army.app.coverage import read_coverage
+from simian_army.app.queries.coverage import read_coverage
 from simian_army.cli.halt import halt
 from simian_army.config.gameday import load_gameday
 from simian_army.core.events.event import Phase

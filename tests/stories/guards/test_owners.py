@@ -6,7 +6,7 @@ from collections.abc import Iterator
 
 import pytest
 
-from simian_army.app.coverage import read_coverage
+from simian_army.app.queries.coverage import read_coverage
 from simian_army.cli.check import check
 from simian_army.cli.once import once
 from simian_army.cli.why import why

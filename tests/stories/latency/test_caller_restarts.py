@@ -12,7 +12,7 @@ from simian_army.agent.game_day_steps import Step
 from simian_army.agent.requested_fault import find_monkey
 from simian_army.agent.temporary_monkeys import monkey_for_request
 from simian_army.app.context import read_config
-from simian_army.app.coverage import read_coverage
+from simian_army.app.queries.coverage import read_coverage
 from simian_army.cli.why import why
 from simian_army.core.events.event import Phase
 from simian_army.core.events.payloads.faults import IntentData

@@ -3,7 +3,7 @@
 import pytest
 
 from simian_army.actions.analyse import blocking_faults
-from simian_army.app.coverage import read_coverage
+from simian_army.app.queries.coverage import read_coverage
 from simian_army.console.attribution import has_lasting_harm
 from simian_army.core.events.event import Phase, Run
 from simian_army.core.events.payloads.results import ResilienceData

@@ -3,7 +3,7 @@
 import pytest
 
 from simian_army.app import journey_traffic
-from simian_army.app.journey_tables import read_journey_table
+from simian_army.app.queries.journey_tables import read_journey_table
 from tests.stories.pooled_caller import DELAY, hold_to_the_end, inject, pooled_caller
 
 JOURNEY = "{request: GET /products, within: 1m}, {request: GET /healthy, within: 1m}"

@@ -7,8 +7,8 @@ from datetime import timedelta
 
 import pytest
 
-from simian_army.app.coverage import read_coverage
 from simian_army.app.fleet import build_fleet
+from simian_army.app.queries.coverage import read_coverage
 from simian_army.core.model.resilience.discovery import Source
 from simian_army.core.model.resilience.model import ResilienceTest, Weakness
 from simian_army.core.util.values import replace

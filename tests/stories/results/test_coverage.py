@@ -9,9 +9,9 @@ from pathlib import Path
 
 import pytest
 
-from simian_army.app.coverage import read_coverage
 from simian_army.app.fleet import build_fleet
 from simian_army.app.monitoring import start_monitoring
+from simian_army.app.queries.coverage import read_coverage
 from simian_army.core.model.resilience.model import ResilienceTest
 from simian_army.engine import observe
 from tests.stories.failures import DELETE_WEB, run_that_fails, simian

@@ -9,7 +9,7 @@ from unittest.mock import Mock
 
 import pytest
 
-from simian_army.app.coverage import read_coverage
+from simian_army.app.queries.coverage import read_coverage
 from simian_army.cli.once import once
 from simian_army.core.events.event import Phase
 from simian_army.core.events.fault_events import run_of

@@ -7,7 +7,7 @@ from datetime import timedelta
 
 import pytest
 
-from simian_army.app.coverage import read_coverage
+from simian_army.app.queries.coverage import read_coverage
 from simian_army.core.events.event import Phase
 from simian_army.core.events.payloads.results import OutcomeData
 from simian_army.core.evidence.causes import CauseCode

@@ -8,7 +8,7 @@ from types import SimpleNamespace
 
 import pytest
 
-from simian_army.app.coverage import read_coverage
+from simian_army.app.queries.coverage import read_coverage
 from simian_army.measuring import sampling
 from tests.stories.failures import simian
 from tests.stories.shop import DONE, FAILED, REFUSED, events, monkey

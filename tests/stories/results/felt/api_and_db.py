@@ -1,6 +1,6 @@
 """Inject and end faults in a shop whose ``api`` reads a ConfigMap, and calls ``db`` and the external ``pay``."""
 
-from simian_army.app.coverage import read_coverage
+from simian_army.app.queries.coverage import read_coverage
 from simian_army.report.coverage import cell_text
 from tests.stories.pooled_caller import verdict_of, wait_for
 from tests.stories.shop import denials, monkey, run_monkey, skip_time

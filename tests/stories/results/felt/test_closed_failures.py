@@ -6,7 +6,7 @@ from datetime import timedelta
 import pytest
 
 from simian_army.agent.retest import plan_retest
-from simian_army.app.coverage import read_coverage
+from simian_army.app.queries.coverage import read_coverage
 from simian_army.core.events.event import Phase, Run
 from simian_army.core.events.fault_events import intent_data
 from simian_army.core.model.entities import Fault, Target

@@ -12,8 +12,8 @@ from datetime import UTC, datetime
 from random import Random
 
 from simian_army.app.guard_tables import GUARD_TEXTS
-from simian_army.app.lasting_guards import LastingGuards
-from simian_army.app.node_reach import find_reached_pods
+from simian_army.app.queries.lasting_guards import LastingGuards
+from simian_army.app.queries.node_reach import find_reached_pods
 from simian_army.core.fault_options import TARGET
 from simian_army.core.model.entities import Decision, Fault, Target
 from simian_army.core.model.proxy_faults import RESTART_FAULT, RESTART_USE

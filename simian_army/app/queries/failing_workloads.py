@@ -85,8 +85,8 @@ def _read_current(
     tests: Mapping[str, WorkloadTests],
 ) -> _Current:
     # Without a failure, `simian status` starts faster without these.
+    from simian_army.app.queries.tested_workloads import find_tested, is_searchable
     from simian_army.app.resilience.weaknesses import reassess
-    from simian_army.app.tested_workloads import find_tested, is_searchable
     from simian_army.app.workloads import FACTS
 
     with ExitStack() as closing:

@@ -1,7 +1,7 @@
 """Read the journeys' tables, for commands, reports and the console."""
 
-from simian_army.app.coverage import cluster_uid
 from simian_army.app.fleet import Fleet
+from simian_army.app.queries.coverage import cluster_uid
 from simian_army.core.model.journeys import JourneyReach
 from simian_army.core.util.errors import UsageError
 from simian_army.core.util.manual_pages import manual_page

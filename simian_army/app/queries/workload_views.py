@@ -8,9 +8,9 @@ from contextlib import ExitStack
 from simian_army.app.cluster import kubernetes_of
 from simian_army.app.fleet import Fleet
 from simian_army.app.halt_sources import halt_reader
+from simian_army.app.queries.screening import MonkeyScreening, combine, find_consent, screen_workloads
+from simian_army.app.queries.workload_history import WorkloadActivity
 from simian_army.app.retests import read_retest_statuses
-from simian_army.app.screening import MonkeyScreening, combine, find_consent, screen_workloads
-from simian_army.app.workload_history import WorkloadActivity
 from simian_army.app.workloads import FACTS
 from simian_army.core.model.entities import Selector
 from simian_army.core.model.targets import WORKLOAD_KINDS, group_as_target

@@ -7,8 +7,8 @@ from collections.abc import Container, Iterator, Mapping, Sequence
 from datetime import datetime
 
 from simian_army.app.cluster import kubernetes_of
-from simian_army.app.coverage import cluster_uid
 from simian_army.app.fleet import Fleet
+from simian_army.app.queries.coverage import cluster_uid
 from simian_army.app.resilience.self_reports import is_in_ledger, self_report_of, why_expired
 from simian_army.app.resilience.weaknesses import reassess
 from simian_army.app.workloads import dependencies_in_annotations, search_cluster

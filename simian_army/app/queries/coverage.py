@@ -7,9 +7,9 @@ from typing import TYPE_CHECKING
 
 from simian_army.app.cluster import kubernetes_of
 from simian_army.app.fleet import Fleet
+from simian_army.app.queries.tested_workloads import find_tested
 from simian_army.app.resilience.self_reports import self_report_of
 from simian_army.app.resilience.weaknesses import reassess
-from simian_army.app.tested_workloads import find_tested
 from simian_army.app.workloads import (
     dependencies_in_annotations,
     read_cluster_uid,
