@@ -3,8 +3,6 @@
 moto's responses are cached and replayed, because its own slowness would hide the difference.
 """
 
-from __future__ import annotations
-
 import os
 import statistics
 import sys

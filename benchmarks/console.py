@@ -4,8 +4,6 @@ Both agents run at the same time against an embedded cluster, which runs in a se
 the idle console or the history exceeds its limits.
 """
 
-from __future__ import annotations
-
 import argparse
 import json
 import os

@@ -4,8 +4,6 @@ Name faults as arguments to measure only those. `BESIDE=FOLDER` alternates with 
 `ROUNDS` repeats each fault.
 """
 
-from __future__ import annotations
-
 import argparse
 import os
 import sys

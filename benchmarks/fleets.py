@@ -1,7 +1,5 @@
 """Measure how long `simian halt` takes for 30 fleets, of which two have an API server that never responds."""
 
-from __future__ import annotations
-
 import json
 import resource
 import socket

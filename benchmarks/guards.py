@@ -1,7 +1,5 @@
 """Measure the CPU time of each guard's check, and of screening 10,000 candidates."""
 
-from __future__ import annotations
-
 import sys
 import tempfile
 from collections.abc import Mapping, Sequence

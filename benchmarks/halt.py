@@ -1,7 +1,5 @@
 """Measure how long a halt takes to revert 100 active faults, and the cost of polling, for each halt source."""
 
-from __future__ import annotations
-
 import json
 import sys
 import threading

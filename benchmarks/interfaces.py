@@ -4,8 +4,6 @@ Each workload has three pods, a Service, a disruption budget and a ConfigMap, an
 The fleet is a dry run, so that every command sees the same cluster.
 """
 
-from __future__ import annotations
-
 import argparse
 import json
 import re

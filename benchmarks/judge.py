@@ -3,8 +3,6 @@
 The benchmark times one interim check, the final judgement, the baseline check and the import, each on one core.
 """
 
-from __future__ import annotations
-
 import subprocess
 import sys
 from random import Random

@@ -7,8 +7,6 @@ These commands print the tables in simian_army/judge/README.md. The same seed al
 - ``python -m benchmarks.judge_errors chains [RUNS] [SEED]``: cumulative regressions
 """
 
-from __future__ import annotations
-
 import sys
 from functools import partial
 from multiprocessing import Pool

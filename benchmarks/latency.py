@@ -3,8 +3,6 @@
 A Service's connections pay this overhead during `service-latency`, in addition to the requested latency.
 """
 
-from __future__ import annotations
-
 import asyncio
 import os
 import socket

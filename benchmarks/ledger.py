@@ -1,7 +1,5 @@
 """Measure the ledger on SQLite and PostgreSQL against a plain table in the same database, and as it grows."""
 
-from __future__ import annotations
-
 import multiprocessing
 import sqlite3
 import statistics

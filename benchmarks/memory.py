@@ -3,8 +3,6 @@
 The agent and the embedded cluster, which replaces the pods, run in separate processes.
 """
 
-from __future__ import annotations
-
 import argparse
 import json
 import os

@@ -4,8 +4,6 @@ The command, the agent, its watchdog and the server run in separate processes. T
 sends the same changes sequentially, without verifying or recording them.
 """
 
-from __future__ import annotations
-
 import argparse
 import os
 import subprocess

@@ -1,7 +1,5 @@
 """Count the verdicts on simulated canary releases: `python -m benchmarks.rollouts [long] [RELEASES]`."""
 
-from __future__ import annotations
-
 import sys
 
 from tools.figures import Figure, report_figures

@@ -6,8 +6,6 @@ CHAOSKUBE is the path of the chaoskube binary. Without it, the baseline is the o
 PODS=1000,10000,50000 measures each of these cluster sizes in turn.
 """
 
-from __future__ import annotations
-
 import os
 import statistics
 import sys

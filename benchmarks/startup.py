@@ -4,8 +4,6 @@ Nothing is sent. On a busy machine, compare CPU time. `BESIDE=FOLDER` adds the c
 checkout with a .venv. `python -m benchmarks.startup late` shows how much time each lazy import saves.
 """
 
-from __future__ import annotations
-
 import os
 import sys
 import time

@@ -14,8 +14,6 @@ If an agent is suspended (SIGSTOP) in this window and resumes after another agen
   removes the toxic within 70 s.
 """
 
-from __future__ import annotations
-
 import argparse
 import http.client
 import os

@@ -1,7 +1,5 @@
 """The ``safety.blackouts`` and ``calendars`` sections of simian.yaml: periods when no faults may start."""
 
-from __future__ import annotations
-
 import re
 from collections.abc import Collection, Iterator, Mapping, Sequence
 from datetime import timedelta

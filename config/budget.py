@@ -1,7 +1,5 @@
 """The sections ``safety.budget`` and ``monkeys.budget`` of simian.yaml: how many faults may be injected."""
 
-from __future__ import annotations
-
 from datetime import timedelta
 from typing import Annotated
 

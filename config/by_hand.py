@@ -1,7 +1,5 @@
 """The ``safety.by_hand`` section of simian.yaml: limits on faults that have no configured monkey."""
 
-from __future__ import annotations
-
 from collections.abc import Sequence
 from datetime import timedelta
 

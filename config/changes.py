@@ -1,7 +1,5 @@
 """Detect changes to the configuration or its secrets while an agent is running."""
 
-from __future__ import annotations
-
 import threading
 from collections.abc import Callable
 from dataclasses import InitVar, dataclass

@@ -5,8 +5,6 @@ out, because a laptop may reach the same cluster through a different kubeconfig 
 the secret fleet key, so they cannot be used to guess the settings.
 """
 
-from __future__ import annotations
-
 import hashlib
 import hmac
 import json

@@ -4,8 +4,6 @@
 which rollout tools fetch the verdict.
 """
 
-from __future__ import annotations
-
 import re
 from collections.abc import Iterator, Mapping
 from datetime import timedelta

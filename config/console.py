@@ -1,7 +1,5 @@
 """The ``console`` section of simian.yaml: the web UI for watching, stopping and starting faults."""
 
-from __future__ import annotations
-
 from collections.abc import Sequence
 from ipaddress import ip_address
 

@@ -1,7 +1,5 @@
 """The ``counters`` section of simian.yaml: the Prometheus server that counts real requests and workers' progress."""
 
-from __future__ import annotations
-
 from collections.abc import Iterator, Mapping
 from datetime import timedelta
 from typing import TYPE_CHECKING, Annotated, ClassVar, Literal

@@ -1,7 +1,5 @@
 """Read and write "five whys" analysis files: up to five causes of a failed run, each with a fix and an owner."""
 
-from __future__ import annotations
-
 from collections.abc import Iterable, Sequence
 from pathlib import Path
 from typing import Annotated

@@ -1,7 +1,5 @@
 """Load a game day file. Each step is either one run of a monkey or one fault on one target."""
 
-from __future__ import annotations
-
 import hashlib
 from collections.abc import Callable, Collection, Iterable, Iterator, Mapping
 from datetime import timedelta

@@ -3,8 +3,6 @@
 `simian rbac` prints it, and `make docs` writes it into the Helm chart.
 """
 
-from __future__ import annotations
-
 import inspect
 from collections.abc import Sequence
 from types import NoneType, UnionType

@@ -1,7 +1,5 @@
 """The ``game_day_objects`` section of simian.yaml: what teams may use in their own GameDay resources."""
 
-from __future__ import annotations
-
 from collections.abc import Iterator, Mapping, Sequence
 from datetime import timedelta
 from typing import Annotated, Any, ClassVar

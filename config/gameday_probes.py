@@ -1,7 +1,5 @@
 """The probes of a game day file: their extra keys, the lookup of named ones, and those that operators may not write."""
 
-from __future__ import annotations
-
 from collections.abc import Iterator, Mapping
 from datetime import timedelta
 from typing import Any, ClassVar

@@ -3,8 +3,6 @@
 Cluster tenants write these specs, so a spec can use only the monkeys and probes that simian.yaml allows.
 """
 
-from __future__ import annotations
-
 from collections.abc import Iterator, Mapping, Sequence
 from datetime import timedelta
 from typing import Annotated, Literal

@@ -1,7 +1,5 @@
 """The status of a GameDay resource, from which the CRD's status schema is generated."""
 
-from __future__ import annotations
-
 from typing import Annotated, Literal
 
 from msgspec import Meta, Struct, field

@@ -4,8 +4,6 @@
 recorded, so that the watchdog can revert them if the agent dies.
 """
 
-from __future__ import annotations
-
 from typing import Literal
 
 from simian_army.config.model import Field, Section

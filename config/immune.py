@@ -1,7 +1,5 @@
 """The ``immune`` section of simian.yaml: monitoring after faults and rollouts, and automatic rollbacks."""
 
-from __future__ import annotations
-
 from datetime import timedelta
 from typing import Annotated
 

@@ -1,7 +1,5 @@
 """The ``journeys`` section of simian.yaml: what users do, as lists of HTTP requests."""
 
-from __future__ import annotations
-
 import re
 from collections.abc import Iterator, Mapping
 from datetime import timedelta

@@ -1,7 +1,5 @@
 """A monkey's ``judge`` section, which compares affected pods or instances with their unaffected peers."""
 
-from __future__ import annotations
-
 from collections.abc import Iterator, Mapping
 from datetime import timedelta
 from typing import Annotated, ClassVar

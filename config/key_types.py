@@ -1,7 +1,5 @@
 """Value types shared by the sections of simian.yaml: times, names and patterns."""
 
-from __future__ import annotations
-
 from collections.abc import Callable
 from datetime import timedelta
 from typing import Annotated, Any

@@ -1,7 +1,5 @@
 """The ``leader`` section of simian.yaml: where the lease is stored, and how long it lasts."""
 
-from __future__ import annotations
-
 from datetime import timedelta
 
 from simian_army.config.key_types import Duration

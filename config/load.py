@@ -1,7 +1,5 @@
 """Load simian.yaml and report all of its errors together, each with file, line, key and a suggestion."""
 
-from __future__ import annotations
-
 import errno
 import hashlib
 import json

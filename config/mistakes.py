@@ -1,7 +1,5 @@
 """Parse a YAML file into a configuration object, and find the line number of each error."""
 
-from __future__ import annotations
-
 import re
 from collections.abc import Callable
 from pathlib import Path

@@ -4,13 +4,9 @@ The API is modelled on pydantic's. Pydantic itself would add 0.1 s to each comma
 every key at startup. This module avoids that cost by inspecting only the sections that appear in the file.
 """
 
-from __future__ import annotations
-
-import sys
 from collections.abc import Callable, Iterable, Mapping, Sequence
 from functools import cache
-from types import SimpleNamespace
-from typing import Any, Literal, Self, cast, get_type_hints
+from typing import Any, ClassVar, Literal, Self, cast, get_origin
 
 from msgspec import to_builtins
 
@@ -95,16 +91,8 @@ class FieldInfo(Value):
     """All accepted spellings of this key, starting with the documented one."""
     section: Any = None
     """The section class that declares this key."""
-    hint: str = ""
-    """The key's type annotation, as an unevaluated string."""
-
-    @property
-    def annotation(self) -> Any:
-        """Return this configuration key's type.
-
-        Type hints are slow to evaluate, so each is evaluated only when a file uses its key.
-        """
-        return _evaluate(self.section, self.hint)
+    annotation: Any = None
+    """The key's type."""
 
 
 def Field(*, default: Any = REQUIRED, **more: Any) -> Any:  # noqa: N802 - as in pydantic
@@ -264,19 +252,19 @@ def _once[F: Callable[..., Any]](function: F) -> F:
 @_once
 def fields_of(section: type[Section]) -> dict[str, FieldInfo]:
     """Return a section's field declarations by attribute name, with inherited fields first."""
-    hints: dict[str, tuple[type[Section], str]] = {}
+    hints: dict[str, tuple[type[Section], Any]] = {}
     for owner in reversed(section.__mro__):
         if issubclass(owner, Section) and owner is not Section:
             hints |= {name: (owner, hint) for name, hint in owner.__annotations__.items()}
 
     fields = dict[str, FieldInfo]()
     for name, (owner, hint) in hints.items():
-        if hint.startswith("ClassVar"):
+        if get_origin(hint) is ClassVar:
             continue
         field = _declaration(section, name)
         alias = field.alias or name
         keys = (alias, ON) if alias == "on" else (alias,)  # YAML 1.1 tools rewrite `on` as "true"
-        fields[name] = replace(field, alias=alias, keys=keys, section=owner, hint=hint)
+        fields[name] = replace(field, alias=alias, keys=keys, section=owner, annotation=hint)
     return fields
 
 
@@ -304,13 +292,6 @@ def _declaration(section: type[Section], name: str) -> FieldInfo:
     if has_plain_value:
         return replace(field, default=values[0])
     return field
-
-
-@_once
-def _evaluate(section: type[Section], hint: str) -> Any:
-    """Resolve a configuration section's string annotation to a type."""
-    module = vars(sys.modules[section.__module__])
-    return get_type_hints(SimpleNamespace(__annotations__={"": hint}), module, include_extras=True)[""]
 
 
 def checks_of(section: type[Section], key: str, *, before: bool) -> list[SectionValidator]:

@@ -1,7 +1,5 @@
 """One entry of the ``monkeys`` list in simian.yaml."""
 
-from __future__ import annotations
-
 from collections.abc import Iterator, Mapping
 from datetime import timedelta
 from typing import Any, Literal

@@ -1,7 +1,5 @@
 """The settings in simian.yaml that control which targets a monkey selects, how many it selects, and how often."""
 
-from __future__ import annotations
-
 from collections.abc import Iterable, Iterator
 from datetime import timedelta
 from typing import Annotated, Any, ClassVar, Literal

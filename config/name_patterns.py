@@ -3,8 +3,6 @@
 Such a pattern is harmless in a list of inclusions, but as an exclusion it silently protects nothing.
 """
 
-from __future__ import annotations
-
 import re
 from collections.abc import Iterator, Sequence
 from typing import Literal

@@ -1,7 +1,5 @@
 """The ``observe`` and ``notices`` sections of ``simian.yaml``: metrics, health checks and notifications."""
 
-from __future__ import annotations
-
 from collections.abc import Mapping
 from datetime import timedelta
 from enum import StrEnum

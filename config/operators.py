@@ -1,7 +1,5 @@
 """The ``operators`` section of simian.yaml, which the chart sets together with its admission policy."""
 
-from __future__ import annotations
-
 from simian_army.config.model import Field, Section
 
 

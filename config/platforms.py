@@ -1,7 +1,5 @@
 """The ``platforms`` section of simian.yaml: the clusters, accounts and servers to inject faults into."""
 
-from __future__ import annotations
-
 import re
 from collections.abc import Iterator, Mapping
 from datetime import timedelta

@@ -1,7 +1,5 @@
 """Check that the configured plug-ins are installed and accept their parameters."""
 
-from __future__ import annotations
-
 from collections.abc import Collection, Iterator, Mapping, Sequence
 from functools import partial
 from random import Random

@@ -1,7 +1,5 @@
 """Convert between a steady-state probe's settings and its limits, which a failure stores for its retest."""
 
-from __future__ import annotations
-
 import hashlib
 from datetime import timedelta
 from urllib.parse import urlsplit

@@ -1,7 +1,5 @@
 """The ``safety.probes`` section of simian.yaml: the probes that must pass before and during a fault."""
 
-from __future__ import annotations
-
 import re
 from collections.abc import Collection, Iterator, Mapping, Sequence
 from datetime import timedelta

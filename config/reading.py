@@ -1,7 +1,5 @@
 """Validate the values in a YAML file against a ``Section`` subclass, collecting all errors."""
 
-from __future__ import annotations
-
 import re
 from collections.abc import Callable, Collection, Iterator, Mapping, Sequence
 from contextlib import suppress

@@ -1,7 +1,5 @@
 """The ``safety`` section of simian.yaml: which targets may receive faults, and when."""
 
-from __future__ import annotations
-
 from collections.abc import Collection, Mapping
 from datetime import timedelta
 from typing import Annotated, Any, Literal

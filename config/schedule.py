@@ -1,7 +1,5 @@
 """The ``schedule`` section of a monkey or a GameDay: when it runs."""
 
-from __future__ import annotations
-
 from collections.abc import Mapping
 from datetime import UTC, datetime, timedelta
 from typing import Annotated, Any, Literal

@@ -1,7 +1,5 @@
 """The top level of simian.yaml, and the checks that span several of its sections."""
 
-from __future__ import annotations
-
 import math
 from collections.abc import Iterator, Mapping
 

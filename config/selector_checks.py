@@ -1,7 +1,5 @@
 """Check that each monkey's selectors are valid for the kinds of object that the monkey targets."""
 
-from __future__ import annotations
-
 from collections.abc import Iterator, Mapping
 from itertools import chain
 from typing import TYPE_CHECKING

@@ -1,7 +1,5 @@
 """The ``steady_state`` section of a monkey, game day or step: the probes that detect harm from a fault."""
 
-from __future__ import annotations
-
 from collections.abc import Iterable, Iterator, Mapping
 from datetime import timedelta
 from typing import Annotated, ClassVar

@@ -1,7 +1,5 @@
 """Validate the time zone names in a configuration. UTC and IANA names such as ``Europe/Berlin`` are accepted."""
 
-from __future__ import annotations
-
 import re
 from difflib import get_close_matches
 from typing import Annotated

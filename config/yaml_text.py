@@ -1,7 +1,5 @@
 """Read and write YAML. The parser returns plain JSON types with line numbers, and rejects tags and aliases."""
 
-from __future__ import annotations
-
 import re
 import sys
 from collections.abc import Mapping, Sequence

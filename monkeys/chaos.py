@@ -1,7 +1,5 @@
 """The chaos monkey: selects random targets and proposes a fault for each."""
 
-from __future__ import annotations
-
 from collections.abc import Iterable, Sequence
 from random import Random
 from typing import ClassVar

@@ -3,8 +3,6 @@
 Tenants write these labels, so every value is validated.
 """
 
-from __future__ import annotations
-
 import re
 from collections.abc import Iterator, Sequence
 from functools import lru_cache

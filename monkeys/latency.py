@@ -1,7 +1,5 @@
 """The latency monkey: selects random Services, instances or proxies and slows down their connections."""
 
-from __future__ import annotations
-
 from collections.abc import Iterable, Mapping, Sequence
 from random import Random
 from typing import Any, ClassVar

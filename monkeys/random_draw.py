@@ -1,7 +1,5 @@
 """Helpers for choosing targets at random: work out how many a monkey should pick, and shuffle them reproducibly."""
 
-from __future__ import annotations
-
 from collections.abc import Callable, Iterable, Iterator, Mapping, Sequence
 from itertools import chain, repeat, starmap, zip_longest
 from operator import attrgetter

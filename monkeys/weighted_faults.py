@@ -1,7 +1,5 @@
 """Choose among several faults for each target, in proportion to their weights."""
 
-from __future__ import annotations
-
 from collections.abc import Mapping, Sequence
 from difflib import get_close_matches
 from random import Random

@@ -1,7 +1,5 @@
 """The ``blackout`` guard: no faults during blackout windows or calendar events."""
 
-from __future__ import annotations
-
 from collections.abc import Iterator, Mapping, Sequence
 from datetime import datetime
 from typing import ClassVar

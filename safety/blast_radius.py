@@ -1,7 +1,5 @@
 """The ``blast-radius`` guard: the target and everything else that a fault harms must have opted in."""
 
-from __future__ import annotations
-
 from collections.abc import Mapping, Sequence
 from typing import ClassVar
 

@@ -1,7 +1,5 @@
 """The ``budget`` guard: counts earlier faults and checks that one more would not exceed any limit."""
 
-from __future__ import annotations
-
 from collections.abc import Collection, Iterator, Mapping, Sequence
 from datetime import datetime, timedelta
 from math import ceil

@@ -1,7 +1,5 @@
 """The ``by-hand`` guard: the platform team's limits on faults that have no configured monkey."""
 
-from __future__ import annotations
-
 from typing import ClassVar
 
 from simian_army.core.model.entities import Decision, Fix

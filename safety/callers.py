@@ -1,7 +1,5 @@
 """The ``callers`` guard: a workload that allows no faults must not have its requests delayed or broken either."""
 
-from __future__ import annotations
-
 from collections.abc import Sequence
 from datetime import datetime
 from typing import ClassVar

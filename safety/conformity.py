@@ -1,7 +1,5 @@
 """The ``conformity`` guard, which denies faults on workloads that violate a required conformity rule."""
 
-from __future__ import annotations
-
 from collections import defaultdict
 from collections.abc import Callable, Iterator, Mapping, Sequence
 from typing import ClassVar

@@ -1,7 +1,5 @@
 """The ``controlled`` guard: faults are allowed only on pods that a controller would replace."""
 
-from __future__ import annotations
-
 from typing import ClassVar
 
 from simian_army.core.model.entities import Decision, Fix

@@ -1,7 +1,5 @@
 """The ``data-loss`` guard: a fault must not erase a workload's only copy of its data."""
 
-from __future__ import annotations
-
 from collections.abc import Iterator, Mapping
 from typing import ClassVar
 

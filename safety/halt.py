@@ -1,7 +1,5 @@
 """The ``halt`` guard: no faults while the fleet or an affected namespace is halted."""
 
-from __future__ import annotations
-
 from collections.abc import Iterable
 from typing import ClassVar
 

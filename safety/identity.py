@@ -1,7 +1,5 @@
 """The ``identity`` guard: faults run only in the configured cluster, account or region."""
 
-from __future__ import annotations
-
 import json
 from collections.abc import Mapping
 from typing import ClassVar

@@ -1,7 +1,5 @@
 """The ``irreversible`` guard: faults that cannot be undone must be allowed explicitly."""
 
-from __future__ import annotations
-
 from collections.abc import Callable, Mapping
 from typing import ClassVar
 

@@ -1,7 +1,5 @@
 """The ``min-age`` guard: no faults on recently created targets."""
 
-from __future__ import annotations
-
 from datetime import datetime, timedelta
 from functools import lru_cache
 from typing import ClassVar

@@ -1,7 +1,5 @@
 """The ``myself`` guard: Simian Army never injects a fault into itself."""
 
-from __future__ import annotations
-
 import json
 from collections.abc import Mapping, Sequence
 from datetime import datetime

@@ -1,7 +1,5 @@
 """The ``nodes`` guard: no node or zone faults in a cluster that is already short of nodes."""
 
-from __future__ import annotations
-
 from collections.abc import Sequence
 from datetime import datetime, timedelta
 from typing import ClassVar

@@ -22,8 +22,6 @@ read, since they might include an opt-out. A Simian Army label that is misspelle
 an annotation may be an attempt to forbid faults, so it can deny a fault but never allow one.
 """
 
-from __future__ import annotations
-
 import re
 from collections.abc import Mapping, Sequence
 from difflib import get_close_matches

@@ -1,7 +1,5 @@
 """The ``policies`` guard: no faults on workloads with violations in their policy reports."""
 
-from __future__ import annotations
-
 import re
 from collections.abc import Iterator, Sequence
 from typing import TYPE_CHECKING, ClassVar

@@ -1,7 +1,5 @@
 """The ``preemption`` guard: the replacements of evicted pods must not displace pods that have not opted in."""
 
-from __future__ import annotations
-
 from collections.abc import Iterator, Sequence
 from typing import ClassVar
 

@@ -1,7 +1,5 @@
 """The ``probes`` guard. A probe is an external health check, such as a Prometheus query."""
 
-from __future__ import annotations
-
 from collections.abc import Callable, Mapping, Sequence
 from types import MappingProxyType
 from typing import ClassVar

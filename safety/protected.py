@@ -1,7 +1,5 @@
 """The ``protected`` guard: no faults in protected namespaces."""
 
-from __future__ import annotations
-
 from fnmatch import fnmatchcase
 from functools import lru_cache
 from typing import ClassVar

@@ -1,7 +1,5 @@
 """The ``quorum`` guard: a fault must leave enough pods or instances ready in every workload that it affects."""
 
-from __future__ import annotations
-
 from collections import defaultdict
 from collections.abc import Callable, Iterator, Mapping
 from math import ceil

@@ -1,7 +1,5 @@
 """The ``recovery`` guard: a failed run blocks faults on the affected groups until a user runs `simian analyse`."""
 
-from __future__ import annotations
-
 from collections.abc import Sequence
 from typing import ClassVar
 

@@ -1,7 +1,5 @@
 """The ``overlap`` guard: a scheduled resilience test waits for the faults that would distort its results."""
 
-from __future__ import annotations
-
 from collections.abc import Callable
 from typing import ClassVar
 

@@ -1,7 +1,5 @@
 """The ``segment`` and ``zone`` guards, which restrict a monkey to a subset of the targets."""
 
-from __future__ import annotations
-
 import hashlib
 from collections.abc import Mapping
 from fnmatch import fnmatchcase

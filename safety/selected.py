@@ -1,7 +1,5 @@
 """The ``select`` guard: applies the target selection criteria that the platform's API cannot filter on."""
 
-from __future__ import annotations
-
 from collections.abc import Mapping
 from datetime import datetime, timedelta
 from functools import lru_cache

@@ -1,7 +1,5 @@
 """The ``skew`` guard: denies faults while the local clock is out of sync with the platform's clock."""
 
-from __future__ import annotations
-
 from datetime import datetime, timedelta
 from typing import ClassVar
 

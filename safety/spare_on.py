@@ -1,7 +1,5 @@
 """The ``spare-on`` guard: owners can exclude a workload from faults on specific dates."""
 
-from __future__ import annotations
-
 from collections.abc import Iterable, Iterator, Mapping, Sequence
 from datetime import UTC, date, datetime, time, timedelta
 from typing import ClassVar

@@ -1,7 +1,5 @@
 """The ``stuck`` guard: a fault that could not be reverted blocks related faults."""
 
-from __future__ import annotations
-
 from collections.abc import Sequence
 from typing import ClassVar
 

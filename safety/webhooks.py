@@ -1,7 +1,5 @@
 """The ``webhooks`` guard: no faults on pods that serve admission webhooks, conversion webhooks or aggregated APIs."""
 
-from __future__ import annotations
-
 from collections.abc import Iterator, Mapping, Sequence
 from typing import TYPE_CHECKING, ClassVar
 

@@ -1,7 +1,5 @@
 """Parse cron expressions and compute the local times at which they fire."""
 
-from __future__ import annotations
-
 from datetime import date, time
 from itertools import product
 

@@ -3,8 +3,6 @@
 The same seed and local day always produce the same times.
 """
 
-from __future__ import annotations
-
 from collections.abc import Callable, Iterator
 from datetime import date, datetime, timedelta
 from itertools import pairwise

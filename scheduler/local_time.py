@@ -1,7 +1,5 @@
 """Convert local times to absolute times, accounting for daylight saving changes."""
 
-from __future__ import annotations
-
 from collections.abc import Sequence
 from datetime import UTC, date, datetime, time, timedelta
 from functools import lru_cache

@@ -7,8 +7,6 @@ from the seed, the monkey, the day and the group. Every process therefore reache
 state.
 """
 
-from __future__ import annotations
-
 from bisect import bisect_left
 from collections.abc import Callable, Iterable
 from datetime import date, datetime

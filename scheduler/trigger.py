@@ -4,8 +4,6 @@ APScheduler starts the runs, and detects those that are late or would overlap. I
 back, so a thread that waits on the monotonic clock checks for that every second.
 """
 
-from __future__ import annotations
-
 import logging
 from collections.abc import Callable, Iterator, Mapping
 from concurrent.futures import ThreadPoolExecutor

@@ -1,7 +1,5 @@
 """Parse the weekdays, daily windows and date ranges used in simian.yaml."""
 
-from __future__ import annotations
-
 import re
 from datetime import date, time, timedelta
 

@@ -1,7 +1,5 @@
 """Calendar arithmetic for fault limits: working days, cooldowns, and rates such as one fault every three days."""
 
-from __future__ import annotations
-
 import re
 from collections.abc import Callable
 from datetime import date, datetime, time, timedelta

@@ -5,8 +5,6 @@ to its ReplicaSets. The copies are ignored there, because the signature is valid
 `kubectl rollout undo` would copy the mark back, so we remove the copies when we revert the fault.
 """
 
-from __future__ import annotations
-
 from simian_army.core.model import marks
 from simian_army.core.model.entities import Evidence, Fault, Json, Mark, Target
 from simian_army.core.model.kubernetes.label_selectors import selector_to_query

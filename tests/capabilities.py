@@ -1,7 +1,5 @@
 """Markers that skip a test on a machine that lacks what it needs, as macOS does. CI skips only for lack of CEL."""
 
-from __future__ import annotations
-
 import socket
 import sys
 from pathlib import Path

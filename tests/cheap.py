@@ -1,7 +1,5 @@
 """Shortcuts that make a test process faster without changing what tests can observe."""
 
-from __future__ import annotations
-
 import gc
 import os
 import socket

@@ -1,7 +1,5 @@
 """Provide Debian's Chromium for browser tests, which are marked `real`."""
 
-from __future__ import annotations
-
 import os
 import shutil
 from collections.abc import Iterator

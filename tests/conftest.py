@@ -1,7 +1,5 @@
 """Shared fixtures, which provide real components and isolate tests from the host machine."""
 
-from __future__ import annotations
-
 import fcntl
 import gc
 import os

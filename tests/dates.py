@@ -1,7 +1,5 @@
 """Give the tests the same date on every day, so that no season, weekday or year changes their results."""
 
-from __future__ import annotations
-
 import os
 from collections.abc import Iterator
 from contextlib import contextmanager

@@ -4,8 +4,6 @@ Bodies are still encoded and decoded. Watches and other processes use HTTP, and 
 replaces the server's ``answer``, because the replacement may hang or drop the connection.
 """
 
-from __future__ import annotations
-
 from collections.abc import Iterator
 from contextlib import AbstractContextManager, contextmanager, nullcontext
 

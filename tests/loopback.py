@@ -1,7 +1,5 @@
 """Block connections to other machines during tests."""
 
-from __future__ import annotations
-
 import socket
 from collections.abc import Callable, Iterator
 from contextlib import contextmanager

@@ -1,7 +1,5 @@
 """Build the mark that the agent writes for a fault."""
 
-from __future__ import annotations
-
 from datetime import datetime
 
 from simian_army.core.model import marks

@@ -1,7 +1,5 @@
 """The source files of the product."""
 
-from __future__ import annotations
-
 import os
 from pathlib import Path
 

@@ -1,7 +1,5 @@
 """An HTTP server on loopback that returns scripted responses, drops the connection, or never responds."""
 
-from __future__ import annotations
-
 import json
 import os
 import select

@@ -1,7 +1,5 @@
 """Test files are independent of each other. `.importlinter` has the other import rules; it cannot match `test_*`."""
 
-from __future__ import annotations
-
 import re
 from pathlib import Path
 

@@ -4,8 +4,6 @@ A test fails if a thread that it started outlives its fixtures, or if work in a 
 Such a thread would otherwise act during a later test, and such an error would only be logged.
 """
 
-from __future__ import annotations
-
 import logging
 import sys
 import threading

@@ -3,8 +3,6 @@
 Unpacking a single value, as in ``host, port = address``, is fine.
 """
 
-from __future__ import annotations
-
 import ast
 import subprocess
 import sys

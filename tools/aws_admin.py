@@ -1,7 +1,5 @@
 """Create resources in the embedded AWS with botocore, bypassing our own adapter."""
 
-from __future__ import annotations
-
 from collections.abc import Mapping
 from dataclasses import dataclass, field
 from typing import Any

@@ -1,7 +1,5 @@
 """The plug-ins that ship with Simian Army, as opposed to others that happen to be installed."""
 
-from __future__ import annotations
-
 from simian_army.core.plugins.discovery import Plugin, installed
 
 

@@ -3,8 +3,6 @@
 Templates cannot read values.yaml, so its defaults are also written to a JSON file.
 """
 
-from __future__ import annotations
-
 import json
 from collections.abc import Mapping
 from pathlib import Path

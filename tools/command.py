@@ -3,8 +3,6 @@
 Tests of signals, crashes and process exit start a real process instead.
 """
 
-from __future__ import annotations
-
 import io
 import os
 import sys

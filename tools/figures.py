@@ -1,7 +1,5 @@
 """Compare a benchmark's figures with their regression limits and their targets."""
 
-from __future__ import annotations
-
 import sys
 from collections.abc import Iterable
 from dataclasses import KW_ONLY, dataclass

@@ -3,8 +3,6 @@
 Each round is one pytest process, and its number seeds the times of its freezes. No test is retried.
 """
 
-from __future__ import annotations
-
 import argparse
 import signal
 import subprocess

@@ -1,7 +1,5 @@
 """A contract type for `.importlinter`. The built-in ones forbid whole modules, and not single names."""
 
-from __future__ import annotations
-
 import ast
 from collections.abc import Iterator
 from pathlib import Path

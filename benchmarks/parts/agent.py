@@ -1,7 +1,5 @@
 """The agent components that manage active faults (fault holder, ledger and records), set up for any fault kind."""
 
-from __future__ import annotations
-
 import base64
 import threading
 from collections.abc import Callable, Iterator, Sequence

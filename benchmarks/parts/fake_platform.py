@@ -1,7 +1,5 @@
 """An in-memory platform and fault, and a no-op watchdog, for measuring the engine on its own."""
 
-from __future__ import annotations
-
 import threading
 from collections.abc import Callable, Collection, Iterator, Mapping
 from dataclasses import dataclass, field

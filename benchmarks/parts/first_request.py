@@ -3,8 +3,6 @@
 `benchmarks/startup.py` measures how long that takes.
 """
 
-from __future__ import annotations
-
 import sys
 from collections.abc import Mapping, Sequence
 from pathlib import Path

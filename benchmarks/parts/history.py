@@ -3,8 +3,6 @@
 Requests alternate between the two consoles, so that a busy machine slows both alike.
 """
 
-from __future__ import annotations
-
 import sqlite3
 import statistics
 from collections.abc import Iterator

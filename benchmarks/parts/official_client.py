@@ -1,7 +1,5 @@
 """A baseline for commands that read a large cluster: list the same objects with the official Python client."""
 
-from __future__ import annotations
-
 import sys
 
 from benchmarks.parts.process import Cost, run_process

@@ -1,7 +1,5 @@
 """The servers and targets for the revert benchmark, and the baseline's plain HTTP requests that revert a fault."""
 
-from __future__ import annotations
-
 import json
 import ssl
 from collections.abc import Callable, Iterator, Mapping, Sequence

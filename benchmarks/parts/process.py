@@ -1,7 +1,5 @@
 """Run a command, and report its time and memory usage."""
 
-from __future__ import annotations
-
 import os
 import re
 import statistics

@@ -3,8 +3,6 @@
 The process prints its URL. For each line of standard input, it prints when it last handled a write request.
 """
 
-from __future__ import annotations
-
 import subprocess
 import sys
 import threading

@@ -1,7 +1,5 @@
 """A proxy in front of an API server that delays each response, and counts the requests and bytes."""
 
-from __future__ import annotations
-
 import ssl
 import threading
 from collections.abc import Iterator

@@ -9,7 +9,7 @@ Both targets apply to each scrape interval. The rules may be tuned on the servic
 so their windows never count.
 """
 
-from __future__ import annotations
+from __future__ import annotations  # noqa: TID251
 
 from dataclasses import dataclass
 from random import Random

@@ -4,7 +4,7 @@
 with what the client saw: each fault in ``windows.jsonl``, and each service's achieved rate in ``rates.json``.
 """
 
-from __future__ import annotations
+from __future__ import annotations  # noqa: TID251
 
 import asyncio
 import json

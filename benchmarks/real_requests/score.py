@@ -4,7 +4,7 @@
 the other windows instead. With ``--routers``, it reads Traefik's optional router counters instead of using the preset.
 """
 
-from __future__ import annotations
+from __future__ import annotations  # noqa: TID251
 
 import json
 import sys

@@ -1,6 +1,6 @@
 """Run Traefik and Prometheus on loopback."""
 
-from __future__ import annotations
+from __future__ import annotations  # noqa: TID251
 
 import json
 from collections.abc import Iterator, Mapping, Sequence

@@ -1,6 +1,6 @@
 """The backends and the client of a recording. They use bare sockets, to leave the CPU to the proxies."""
 
-from __future__ import annotations
+from __future__ import annotations  # noqa: TID251
 
 import asyncio
 import re

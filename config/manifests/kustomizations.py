@@ -1,7 +1,5 @@
 """Detect patches and other changes in kustomization files. Their effect is unknown unless kustomize is run."""
 
-from __future__ import annotations
-
 from collections.abc import Iterator, Sequence
 from os.path import normpath
 from pathlib import Path

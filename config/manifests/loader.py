@@ -1,7 +1,5 @@
 """Parse YAML the way kubectl does, and record line numbers for use in error messages."""
 
-from __future__ import annotations
-
 import re
 from collections.abc import Iterator, Mapping, Sequence
 from typing import Any

@@ -1,7 +1,5 @@
 """Read the Kubernetes objects in YAML and JSON files, each with the line where it starts."""
 
-from __future__ import annotations
-
 import sys
 from collections.abc import Iterator, Sequence
 from os.path import normpath

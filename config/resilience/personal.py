@@ -1,7 +1,5 @@
 """The ``personal`` section, which marks the configuration that `simian test --context` generates."""
 
-from __future__ import annotations
-
 from simian_army.config.model import Field, Section
 from simian_army.platforms.kubernetes.api.settings import KUBE_SYSTEM
 

@@ -1,7 +1,5 @@
 """The ``resilience`` section of simian.yaml: settings for `simian test` and the `resilience` monkey."""
 
-from __future__ import annotations
-
 import re
 from collections.abc import Collection, Mapping
 from datetime import timedelta

@@ -1,7 +1,5 @@
 """Rules that detect unsafe FIS experiment templates, and AWS resources at risk from a zone or instance failure."""
 
-from __future__ import annotations
-
 from collections.abc import Sequence
 from functools import partial
 

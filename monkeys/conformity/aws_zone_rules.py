@@ -1,7 +1,5 @@
 """Rules that check whether a multi-zone Auto Scaling group allows zonal shifts and can survive zone loss."""
 
-from __future__ import annotations
-
 from collections import Counter
 from math import ceil
 

@@ -1,7 +1,5 @@
 """User-defined rules: CEL expressions in the configuration, and functions from installed packages."""
 
-from __future__ import annotations
-
 import re
 from collections.abc import Callable, Collection, Iterator, Mapping
 from importlib.util import find_spec

@@ -1,7 +1,5 @@
 """Conformity rules that flag AWS database and cache settings that make a failover disruptive or impossible."""
 
-from __future__ import annotations
-
 from collections.abc import Mapping, Sequence
 from typing import Any
 

@@ -1,7 +1,5 @@
 """PodDisruptionBudget rules: a workload's budget should keep some pods running, and not block node drains."""
 
-from __future__ import annotations
-
 from collections.abc import Sequence
 
 from simian_army import Target

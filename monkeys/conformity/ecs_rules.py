@@ -1,7 +1,5 @@
 """Rules that check whether an ECS service can survive the loss of a task or a zone."""
 
-from __future__ import annotations
-
 from functools import partial
 
 from simian_army import Target

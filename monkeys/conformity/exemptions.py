@@ -5,8 +5,6 @@ An exemption is declared in the configuration, in a tag on AWS, or in an annotat
     simian-army/exempt.readiness-probe: "batch jobs only, until 2027-03-31"
 """
 
-from __future__ import annotations
-
 import re
 from collections.abc import Collection, Iterable, Iterator, Mapping
 from datetime import date

@@ -3,8 +3,6 @@
 The list and quantity functions follow Kubernetes. The math, set and base64 functions follow Google's CEL extensions.
 """
 
-from __future__ import annotations
-
 import math
 from base64 import b64decode, b64encode
 from collections.abc import Callable, Iterator, Mapping, Sequence

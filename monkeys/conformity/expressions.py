@@ -3,8 +3,6 @@
 The work is done by the official CEL library.
 """
 
-from __future__ import annotations
-
 import re
 from collections import defaultdict
 from collections.abc import Callable, Sequence

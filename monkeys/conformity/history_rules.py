@@ -1,7 +1,5 @@
 """Rules that flag workloads with no recent test, an unresolved failure, or a growing recovery time."""
 
-from __future__ import annotations
-
 from collections import defaultdict
 from collections.abc import Sequence
 from functools import partial

@@ -1,7 +1,5 @@
 """Rules that check a workload's own manifest: replicas, probes and resources."""
 
-from __future__ import annotations
-
 from collections.abc import Mapping, Sequence
 from typing import Any
 

@@ -1,7 +1,5 @@
 """The conformity monkey: reports targets that violate a resilience rule. It never injects a fault."""
 
-from __future__ import annotations
-
 from collections.abc import Callable, Collection, Iterator, Mapping, Sequence
 from random import Random
 from typing import Any, ClassVar

@@ -1,7 +1,5 @@
 """Pod placement rules, which check whether a workload would survive the loss of a node or a zone."""
 
-from __future__ import annotations
-
 from collections.abc import Mapping, Sequence
 from itertools import chain, zip_longest
 from math import ceil

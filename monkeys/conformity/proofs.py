@@ -1,7 +1,5 @@
 """Check the fault history for evidence that a workload can survive the loss of a pod, node or zone."""
 
-from __future__ import annotations
-
 from collections.abc import Sequence
 from itertools import takewhile
 

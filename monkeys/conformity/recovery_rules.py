@@ -1,7 +1,5 @@
 """Rules that check whether a lost pod can stop cleanly and come back."""
 
-from __future__ import annotations
-
 import re
 from collections import Counter
 from collections.abc import Mapping, Sequence

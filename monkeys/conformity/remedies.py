@@ -1,7 +1,5 @@
 """Build the commands that fix conformity rule violations."""
 
-from __future__ import annotations
-
 import json
 from collections.abc import Iterator
 

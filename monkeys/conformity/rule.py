@@ -1,7 +1,5 @@
 """The conformity monkey's ``Rule`` and ``Problem`` types, and the ``Target.facts`` keys shared by several rules."""
 
-from __future__ import annotations
-
 from collections.abc import Callable
 
 from simian_army import Target

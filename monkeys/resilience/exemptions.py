@@ -3,8 +3,6 @@
 These exemptions work like those for conformity rules, because each weakness is treated as a conformity finding.
 """
 
-from __future__ import annotations
-
 from collections.abc import Iterable, Mapping
 from datetime import date
 

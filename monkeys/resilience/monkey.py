@@ -1,7 +1,5 @@
 """The resilience monkey: tests each opted-in workload on an extra pod that gets no traffic."""
 
-from __future__ import annotations
-
 from collections.abc import Iterable, Mapping, Sequence
 from random import Random
 from typing import Any, ClassVar

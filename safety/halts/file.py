@@ -3,8 +3,6 @@
 The file's content is the reason for the halt, and the file's owner is reported as the halt's author.
 """
 
-from __future__ import annotations
-
 import os
 import pwd
 import shlex

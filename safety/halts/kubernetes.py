@@ -3,8 +3,6 @@
 Annotate the agent's ConfigMap to halt the whole fleet, or annotate a namespace to halt only that namespace.
 """
 
-from __future__ import annotations
-
 from collections.abc import Collection, Mapping
 from typing import TYPE_CHECKING, ClassVar
 

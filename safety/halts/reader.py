@@ -1,7 +1,5 @@
 """Read all halt sources concurrently. Faults are stopped if any source reports a halt or cannot be read."""
 
-from __future__ import annotations
-
 import threading
 from collections.abc import Callable, Collection, Iterable, Sequence
 

@@ -1,7 +1,5 @@
 """Record a ledger event whenever a halt (emergency stop) is set or lifted through the halt file or an annotation."""
 
-from __future__ import annotations
-
 from collections.abc import Iterable, Sequence
 from datetime import UTC
 

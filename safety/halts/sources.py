@@ -3,8 +3,6 @@
 ``LedgerSource`` reads halts from the ledger. ``BrokenSource`` is a placeholder for a source that cannot be used.
 """
 
-from __future__ import annotations
-
 from collections.abc import Collection, Mapping
 from typing import ClassVar, Protocol
 

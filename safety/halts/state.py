@@ -1,7 +1,5 @@
 """Track the state of one halt source, such as a file: its last known halts, any error, and any read in progress."""
 
-from __future__ import annotations
-
 import threading
 from collections.abc import Mapping
 

@@ -1,7 +1,5 @@
 """The ``alertmanager`` probe: fails while a matching alert is firing."""
 
-from __future__ import annotations
-
 from collections.abc import Sequence
 from functools import partial
 

@@ -1,7 +1,5 @@
 """Send test requests to the annotated routes of the nearest workloads that call a fault's target."""
 
-from __future__ import annotations
-
 from collections.abc import Callable, Container, Iterator, Mapping, Sequence
 from contextlib import suppress
 from datetime import timedelta

@@ -1,7 +1,5 @@
 """The ``cloudwatch`` probe, which checks alarms, and ``cloudwatch_metric``, which checks a metric's latest value."""
 
-from __future__ import annotations
-
 from collections.abc import Sequence
 from datetime import timedelta
 from typing import TYPE_CHECKING, ClassVar

@@ -1,7 +1,5 @@
 """Two probes: ``node_pressure`` checks the target's node, and ``workload`` checks that enough pods are ready."""
 
-from __future__ import annotations
-
 from collections.abc import Callable
 from functools import partial
 from typing import TYPE_CHECKING, ClassVar

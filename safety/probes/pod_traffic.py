@@ -3,8 +3,6 @@
 Through the Service, the other pods would dilute the effect, and hide it once the pod turns unready.
 """
 
-from __future__ import annotations
-
 from collections.abc import Iterator
 from datetime import timedelta
 from functools import partial

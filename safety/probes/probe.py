@@ -1,7 +1,5 @@
 """The ``Probe`` protocol and its types. A probe checks an external system before and during a fault."""
 
-from __future__ import annotations
-
 from collections.abc import Callable, Sequence
 from typing import Protocol
 

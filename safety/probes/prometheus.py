@@ -1,7 +1,5 @@
 """The ``prometheus`` probe: check that a PromQL query's result is within the configured limits."""
 
-from __future__ import annotations
-
 import math
 import re
 from functools import partial

@@ -1,7 +1,5 @@
 """Run probe checks in a small thread pool. Requests with the same key share one check and its cached result."""
 
-from __future__ import annotations
-
 import threading
 from collections import deque
 from collections.abc import Callable, Sequence

@@ -1,7 +1,5 @@
 """Collect measurements from the steady-state probes, which check that a service is behaving normally."""
 
-from __future__ import annotations
-
 from collections.abc import Callable, Container, Iterable, Sequence
 
 from simian_army.core.evidence.probe_limits import ProbeLimits, RequiredLimits

@@ -1,7 +1,5 @@
 """Send test requests to the Services of the workloads that a fault affects."""
 
-from __future__ import annotations
-
 import socket
 from collections.abc import Iterator, Sequence
 from contextlib import closing

@@ -1,7 +1,5 @@
 """The ``http`` probe: a health endpoint must return the expected response."""
 
-from __future__ import annotations
-
 from collections.abc import Callable
 from importlib import import_module
 from typing import ClassVar

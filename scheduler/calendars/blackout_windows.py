@@ -5,8 +5,6 @@ example because a calendar server is down, ``covers`` uses the rest. It raises `
 depends on the missing data.
 """
 
-from __future__ import annotations
-
 from collections.abc import Callable, Iterable, Iterator, Sequence
 from datetime import date, datetime, timedelta
 from functools import partial

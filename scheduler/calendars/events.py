@@ -1,7 +1,5 @@
 """Parse iCalendar files and look up the events that cover a given time."""
 
-from __future__ import annotations
-
 import threading
 from bisect import bisect_right
 from collections.abc import Iterable, Iterator, Sequence

@@ -1,7 +1,5 @@
 """A blackout calendar backed by an iCalendar file or URL, fetched in the background and cached until it expires."""
 
-from __future__ import annotations
-
 import hashlib
 import logging
 import threading

@@ -1,7 +1,5 @@
 """Sets of calendar days: annually recurring dates, and public holidays."""
 
-from __future__ import annotations
-
 import re
 import warnings
 from collections.abc import Collection, Iterable, Mapping

@@ -1,7 +1,5 @@
 """The commands and parameters that operators may use, in a terminal or the console. The rest is for administrators."""
 
-from __future__ import annotations
-
 from collections.abc import Callable, Mapping
 from functools import partial
 from typing import Any

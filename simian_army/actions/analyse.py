@@ -1,7 +1,5 @@
 """Record why a run failed, so that fault injection and releases can resume for the affected workloads."""
 
-from __future__ import annotations
-
 from collections.abc import Callable, Sequence
 from contextlib import AbstractContextManager, ExitStack, nullcontext
 

@@ -1,7 +1,5 @@
 """Record an operator's approval of a run that another user has requested."""
 
-from __future__ import annotations
-
 from collections.abc import Iterator
 
 from simian_army.app.actors import verified_name

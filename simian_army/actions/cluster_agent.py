@@ -3,8 +3,6 @@
 ``halt.namespace`` names the agent's namespace, which holds its halt ConfigMap and its Lease.
 """
 
-from __future__ import annotations
-
 from collections.abc import Mapping
 from contextlib import closing, suppress
 from typing import TYPE_CHECKING, Any

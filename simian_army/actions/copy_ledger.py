@@ -1,7 +1,5 @@
 """Open the source ledger for `simian audit copy`, and prevent agents from becoming leader during the copy."""
 
-from __future__ import annotations
-
 from collections.abc import Iterator
 from contextlib import ExitStack, contextmanager
 from pathlib import Path

@@ -1,7 +1,5 @@
 """Gather the facts for a fleet's summary, for `simian status` and the console."""
 
-from __future__ import annotations
-
 from collections.abc import Iterable, Iterator, Sequence
 from datetime import timedelta
 

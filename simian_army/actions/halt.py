@@ -1,7 +1,5 @@
 """Halt and resume the fleet, for `simian halt`, `simian resume` and the console."""
 
-from __future__ import annotations
-
 from collections.abc import Sequence
 from contextlib import suppress
 from datetime import datetime, timedelta

@@ -1,7 +1,5 @@
 """Derive the IAM policies that a configuration needs, for `simian iam`."""
 
-from __future__ import annotations
-
 import json
 from collections.abc import Iterator, Mapping, Sequence
 from typing import TYPE_CHECKING

@@ -1,7 +1,5 @@
 """Preview one fault that a person requests, and list the faults that a fleet may inject."""
 
-from __future__ import annotations
-
 from collections.abc import Iterable, Iterator, Mapping, Sequence
 from contextlib import suppress
 from functools import partial

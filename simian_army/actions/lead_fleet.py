@@ -1,7 +1,5 @@
 """Act as the fleet's leader in this process, to inject and revert faults while no agent is running."""
 
-from __future__ import annotations
-
 import threading
 from collections.abc import Callable, Iterator
 from contextlib import AbstractContextManager, contextmanager, nullcontext, suppress

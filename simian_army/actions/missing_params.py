@@ -1,7 +1,5 @@
 """List what else a `simian inject` lacks when it cannot even start, because a required parameter is missing."""
 
-from __future__ import annotations
-
 from collections.abc import Sequence
 from datetime import timedelta
 

@@ -1,7 +1,5 @@
 """List unfinished game days, and check whether the process that runs each one is still alive."""
 
-from __future__ import annotations
-
 from collections.abc import Iterator
 from datetime import datetime, timedelta
 from typing import Any

@@ -1,7 +1,5 @@
 """Translate the configuration into the RBAC permissions that it needs, for `simian rbac` and the Helm chart."""
 
-from __future__ import annotations
-
 from collections.abc import Sequence
 from typing import TYPE_CHECKING, Any
 

@@ -1,7 +1,5 @@
 """Check whether the workloads of failed evictions are healthy again. A leader does this, but there may be none."""
 
-from __future__ import annotations
-
 from contextlib import suppress
 
 from simian_army.app.context import Context

@@ -1,7 +1,5 @@
 """Find the events of a run or a game day that a user has named, and read their views."""
 
-from __future__ import annotations
-
 from simian_army.app.context import Context
 from simian_army.core.events.event import AuditEvent, Phase
 from simian_army.core.util.errors import UsageError

@@ -1,7 +1,5 @@
 """Find the command that retests a failed run, and what the guards would say to it now."""
 
-from __future__ import annotations
-
 from collections.abc import Sequence
 
 from simian_army.agent.retest import plan_retest

@@ -7,8 +7,6 @@ faults.
 The functions here take a run ID, ``run``. Pass an empty string to revert the faults of all runs.
 """
 
-from __future__ import annotations
-
 from collections.abc import Callable, Sequence
 from contextlib import ExitStack, suppress
 from typing import TYPE_CHECKING

@@ -1,7 +1,5 @@
 """Start the servers for ``simian sandbox``, and write the files that other local processes use to connect."""
 
-from __future__ import annotations
-
 import json
 import os
 import secrets

@@ -1,7 +1,5 @@
 """Suggest the faults that this fleet can run, for a name that no fault has."""
 
-from __future__ import annotations
-
 from collections.abc import Mapping
 from contextlib import suppress
 

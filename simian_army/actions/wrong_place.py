@@ -1,7 +1,5 @@
 """Report faults that this process cannot revert because they are in another cluster, account or server."""
 
-from __future__ import annotations
-
 from collections.abc import Iterator, Mapping
 from contextlib import ExitStack, suppress
 from typing import TYPE_CHECKING

@@ -4,8 +4,6 @@ A monkey tests each revision at most once, so rolling back to a revision that it
 Revisions caused by our own faults are ignored.
 """
 
-from __future__ import annotations
-
 from collections.abc import Callable, Collection, Mapping
 from datetime import timedelta
 from functools import cache

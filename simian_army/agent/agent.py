@@ -1,7 +1,5 @@
 """The agent's main loop: become leader, take over abandoned faults, then run scheduled monkeys and handle requests."""
 
-from __future__ import annotations
-
 import threading
 from collections.abc import Callable, Mapping, Sequence
 from concurrent.futures import ThreadPoolExecutor

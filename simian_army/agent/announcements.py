@@ -4,8 +4,6 @@ Once all of its notifications have been sent, an announcement is stored in the l
 survives a crash or a change of leader. The event has no run ID, because the run may never start.
 """
 
-from __future__ import annotations
-
 from collections.abc import Collection, Sequence
 from datetime import datetime, timedelta
 from typing import Any, ClassVar, NamedTuple, Protocol

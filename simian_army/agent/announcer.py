@@ -4,8 +4,6 @@ The announcement lists the faults that `simian plan` shows for the run, and the 
 `agent/announcements.py`.
 """
 
-from __future__ import annotations
-
 from collections.abc import Callable, Iterable, Iterator, Mapping, Sequence
 from datetime import datetime, timedelta
 from functools import partial

@@ -4,8 +4,6 @@ A pending fault is stored as a PENDING event in the ledger, so a monkey's surviv
 is denied once its command is gone. `simian_army/core/events/approvals.py` describes where approvals are written.
 """
 
-from __future__ import annotations
-
 from collections.abc import Callable, Mapping, Sequence
 from contextlib import suppress
 from functools import cache, partial

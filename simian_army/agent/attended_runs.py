@@ -4,8 +4,6 @@ The command holds a lock, which the kernel or the database releases however the 
 lock, so a new leader continues to watch it.
 """
 
-from __future__ import annotations
-
 import math
 from collections.abc import Callable
 from contextlib import suppress

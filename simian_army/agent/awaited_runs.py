@@ -4,8 +4,6 @@ As soon as a rollout completes, the pending run is recorded in the ledger. This 
 repeated if the agent crashes or the leader changes.
 """
 
-from __future__ import annotations
-
 from collections.abc import Sequence
 from datetime import datetime, timedelta
 

@@ -1,7 +1,5 @@
 """Send requests to the running agent. Requests and responses are events in the ledger."""
 
-from __future__ import annotations
-
 from msgspec import Struct
 
 from simian_army.core.events.backends import Lease, Ledger

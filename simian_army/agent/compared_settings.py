@@ -4,8 +4,6 @@ Both sides compute a digest of each setting (`config/compared_settings.py`). The
 CONFIGURED event, and the command sends its own with each request.
 """
 
-from __future__ import annotations
-
 from collections.abc import Sequence
 
 from simian_army.core.events.event import AuditEvent

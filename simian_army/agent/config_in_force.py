@@ -3,8 +3,6 @@
 The leader's configuration may differ from the local file that a CLI command reads.
 """
 
-from __future__ import annotations
-
 import os
 from collections.abc import Mapping, Sequence
 from contextlib import suppress

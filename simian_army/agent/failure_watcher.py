@@ -1,7 +1,5 @@
 """Let owners close their own failures: record their annotations as analyses, and read their requests for retests."""
 
-from __future__ import annotations
-
 import math
 import threading
 from collections.abc import Collection, Mapping, Sequence

@@ -1,7 +1,5 @@
 """A person's request to inject one fault without a configured monkey, from `simian inject` or the console."""
 
-from __future__ import annotations
-
 from collections.abc import Collection
 from datetime import timedelta
 

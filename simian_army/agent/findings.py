@@ -3,8 +3,6 @@
 The findings are written as policy reports, and a target's owners are notified when a problem appears or is resolved.
 """
 
-from __future__ import annotations
-
 from collections.abc import Iterable, Iterator, Sequence
 from datetime import datetime, timedelta
 from typing import TYPE_CHECKING

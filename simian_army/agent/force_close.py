@@ -1,7 +1,5 @@
 """Force-close faults that cannot be reverted (`simian revert --force`), and report what remains on their targets."""
 
-from __future__ import annotations
-
 import json
 from collections.abc import Iterator, Mapping, Sequence
 from typing import Any, Protocol, cast

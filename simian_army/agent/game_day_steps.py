@@ -1,7 +1,5 @@
 """The steps of a game day, as defined in its file."""
 
-from __future__ import annotations
-
 from collections.abc import Mapping
 from datetime import timedelta
 from typing import Any

@@ -1,7 +1,5 @@
 """The leader's duties towards the ledger: halt the fleet if rows were lost, and record a rotation of the fleet key."""
 
-from __future__ import annotations
-
 import threading
 from collections.abc import Callable
 from contextlib import suppress

@@ -1,7 +1,5 @@
 """Adapt a monkey for one run, for the ``--fault`` and ``--hold`` options of `simian once`."""
 
-from __future__ import annotations
-
 from collections.abc import Iterable, Mapping, Sequence
 from datetime import timedelta
 from random import Random

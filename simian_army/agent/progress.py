@@ -1,7 +1,5 @@
 """Determine the progress of a rollout from its workload's status."""
 
-from __future__ import annotations
-
 from simian_army.core.model.entities import Json
 from simian_army.core.util.values import Value
 from simian_army.platforms.kubernetes.objects.facts import WANTED, at, has_unknown_strategy

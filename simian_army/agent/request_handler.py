@@ -6,8 +6,6 @@ A request is a ledger event written by a command, and the response is an event t
 leader is either an agent or a standalone command such as `simian once`. Only an agent accepts requests to start a run.
 """
 
-from __future__ import annotations
-
 from collections.abc import Callable, Iterator
 from contextlib import contextmanager, suppress
 from datetime import datetime, timedelta

@@ -1,7 +1,5 @@
 """Find the monkey and the target for a ``FaultRequest``, in the agent or in a command's own process."""
 
-from __future__ import annotations
-
 from functools import partial
 from typing import TYPE_CHECKING, cast
 

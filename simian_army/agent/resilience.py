@@ -1,7 +1,5 @@
 """Create the built-in monkey that runs `simian test`, so that the configuration does not have to define one."""
 
-from __future__ import annotations
-
 from datetime import timedelta
 
 from simian_army.core.fault_options import FaultKinds

@@ -4,8 +4,6 @@ The rules for closing a failure are in ``results/verdict/retests.py``. This modu
 them.
 """
 
-from __future__ import annotations
-
 from collections.abc import Container, Iterable, Mapping, Sequence
 from contextlib import suppress
 from random import Random

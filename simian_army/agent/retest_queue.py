@@ -4,8 +4,6 @@ Retests normally follow a scheduled run (``next_retest``). They replace its rand
 cannot follow it, and then never twice in a row.
 """
 
-from __future__ import annotations
-
 from collections.abc import Mapping, Sequence
 from datetime import datetime, timedelta
 from itertools import islice

@@ -1,7 +1,5 @@
 """Read the current revision and images of each Deployment, StatefulSet, DaemonSet and Argo Rollout."""
 
-from __future__ import annotations
-
 import re
 from collections import defaultdict
 from collections.abc import Callable, Iterator, Mapping, Sequence

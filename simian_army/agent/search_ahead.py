@@ -3,8 +3,6 @@
 This applies to monkeys that inject faults on Kubernetes.
 """
 
-from __future__ import annotations
-
 from collections.abc import Callable, Mapping
 from concurrent.futures import Future
 from datetime import datetime

@@ -1,7 +1,5 @@
 """Find the monkey for a game day's step, or create a temporary one for a step's fault or for `simian inject`."""
 
-from __future__ import annotations
-
 import re
 from typing import TYPE_CHECKING
 

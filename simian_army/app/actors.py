@@ -1,7 +1,5 @@
 """Format the names of users of the web console and of ``kubectl simian`` for the ledger."""
 
-from __future__ import annotations
-
 from simian_army.core.util.errors import Refused
 from simian_army.core.util.remote_user import remote_user
 from simian_army.core.util.text import one_line

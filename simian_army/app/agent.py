@@ -1,7 +1,5 @@
 """Build the long-running agent by adding a scheduler and background tasks to an ``App``."""
 
-from __future__ import annotations
-
 from collections.abc import Callable, Iterable
 from functools import partial
 

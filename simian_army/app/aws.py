@@ -1,7 +1,5 @@
 """Connect to AWS, and build the probes and metric sources that read from CloudWatch."""
 
-from __future__ import annotations
-
 from collections.abc import Mapping, Sequence
 from functools import partial
 from typing import TYPE_CHECKING, cast

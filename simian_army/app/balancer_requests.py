@@ -1,7 +1,5 @@
 """Plan which load balancers' metrics are read for a fault on AWS, and read them from CloudWatch."""
 
-from __future__ import annotations
-
 from collections.abc import Collection, Iterator, Sequence
 from functools import partial
 from typing import cast

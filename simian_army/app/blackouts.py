@@ -1,7 +1,5 @@
 """Build the `blackout` guard from the configured windows and calendars."""
 
-from __future__ import annotations
-
 from collections.abc import Sequence
 from pathlib import Path
 from typing import TYPE_CHECKING

@@ -1,7 +1,5 @@
 """Find out whether a run would measure any client of a fault's target."""
 
-from __future__ import annotations
-
 from collections.abc import Collection
 from functools import partial
 

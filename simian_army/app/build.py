@@ -1,7 +1,5 @@
 """Build the full application by adding fault injection and crash recovery to the ``Fleet`` from `fleet.py`."""
 
-from __future__ import annotations
-
 import threading
 from collections.abc import Callable, Iterator, Mapping, Sequence
 from contextlib import ExitStack, contextmanager, suppress

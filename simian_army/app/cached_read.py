@@ -1,7 +1,5 @@
 """Cache the result of a slow read and refresh it in the background, so that callers need not wait for it."""
 
-from __future__ import annotations
-
 import math
 import threading
 from collections.abc import Callable

@@ -1,7 +1,5 @@
 """Connect a run to the callers of its targets: those in the manifests, and those that resilience tests found."""
 
-from __future__ import annotations
-
 from collections.abc import Iterator
 from typing import TYPE_CHECKING
 

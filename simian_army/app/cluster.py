@@ -1,7 +1,5 @@
 """Build the Kubernetes platform's settings from the configuration."""
 
-from __future__ import annotations
-
 from collections.abc import Mapping
 from typing import TYPE_CHECKING, cast
 

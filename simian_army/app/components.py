@@ -1,7 +1,5 @@
 """The components of a fleet. `fleet.py` builds them, including some checks that need the whole fleet."""
 
-from __future__ import annotations
-
 import threading
 from collections.abc import Callable, Mapping
 from typing import TYPE_CHECKING

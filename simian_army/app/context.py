@@ -1,7 +1,5 @@
 """Open the resources that every command needs: the configuration, the ledger and the lease."""
 
-from __future__ import annotations
-
 import getpass
 import hashlib
 import hmac

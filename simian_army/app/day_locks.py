@@ -6,8 +6,6 @@ Advisory locks do not work through a pooler such as PgBouncer. Other machines th
 alive, so they can restart an unfinished game day with ``--restart``, but cannot resume it.
 """
 
-from __future__ import annotations
-
 from collections.abc import Callable, Iterator
 from contextlib import ExitStack, contextmanager, suppress
 from pathlib import Path

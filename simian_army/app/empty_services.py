@@ -1,7 +1,5 @@
 """Read whether a workload's Services have any ready pod."""
 
-from __future__ import annotations
-
 from collections.abc import Sequence
 from datetime import timedelta
 

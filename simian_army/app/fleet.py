@@ -6,8 +6,6 @@ Read-only commands need only these components; `build.py` adds the ones that inj
 the `HaltReader` that it needs, and receives the reader afterwards.
 """
 
-from __future__ import annotations
-
 import math
 import threading
 from collections.abc import Callable, Iterable, Iterator, Mapping, Sequence

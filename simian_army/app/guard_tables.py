@@ -1,7 +1,5 @@
 """Tables of the built-in guards, derived from their ``GuardOptions``, for code that knows only a guard's name."""
 
-from __future__ import annotations
-
 from collections.abc import Mapping
 
 from simian_army.agent.announcements import AnnouncementGuard

@@ -1,7 +1,5 @@
 """Create the built-in and plug-in guards (the safety checks that can deny a fault) from the configuration."""
 
-from __future__ import annotations
-
 import os
 from collections import defaultdict
 from collections.abc import Callable, Mapping, Sequence

@@ -3,8 +3,6 @@
 A halt can be set in the ledger or in a local file. In a cluster, it can also be set in a ConfigMap or on a namespace.
 """
 
-from __future__ import annotations
-
 from collections.abc import Iterator
 from contextlib import ExitStack, contextmanager
 from typing import TYPE_CHECKING

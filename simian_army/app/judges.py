@@ -4,8 +4,6 @@ A judge measures a fault's impact by comparing the metrics of the affected targe
 default, the control group consists of the unaffected targets in the same workload.
 """
 
-from __future__ import annotations
-
 from collections.abc import Mapping, Sequence
 from contextlib import ExitStack
 from datetime import timedelta

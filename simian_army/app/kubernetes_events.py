@@ -1,7 +1,5 @@
 """Set up Kubernetes Events for this process's faults, so that they are visible with kubectl."""
 
-from __future__ import annotations
-
 import threading
 from collections.abc import Callable, Iterable, Iterator, Mapping, Sequence
 from contextlib import contextmanager

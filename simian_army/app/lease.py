@@ -3,8 +3,6 @@
 Game day locks are stored in PostgreSQL or in a file, never in a Kubernetes Lease.
 """
 
-from __future__ import annotations
-
 import os
 import secrets
 from functools import partial

@@ -1,7 +1,5 @@
 """Build the configured fault limits: how many faults, on which targets, how often and on which days."""
 
-from __future__ import annotations
-
 from collections.abc import Sequence
 from typing import TYPE_CHECKING
 from zoneinfo import ZoneInfo

@@ -1,7 +1,5 @@
 """Set up the agent's health endpoints, logging, metrics and notifications."""
 
-from __future__ import annotations
-
 import os
 import socket
 from collections.abc import Callable, Iterator, Mapping

@@ -1,7 +1,5 @@
 """Load the configured monkeys and compute their schedules."""
 
-from __future__ import annotations
-
 from collections.abc import Iterator, Mapping, Sequence
 from contextlib import suppress
 from datetime import date, datetime

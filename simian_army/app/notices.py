@@ -1,7 +1,5 @@
 """Set up the configured notifiers, for the agent and for commands that inject faults without an agent."""
 
-from __future__ import annotations
-
 from collections import Counter
 from collections.abc import Callable, Iterator, Mapping, Sequence
 from contextlib import AbstractContextManager, contextmanager, suppress

@@ -1,7 +1,5 @@
 """Connect to the configured platforms, starting any embedded (simulated) ones, and load their faults."""
 
-from __future__ import annotations
-
 import json
 import os
 from collections.abc import Callable, Mapping

@@ -4,8 +4,6 @@ The `probes` guard uses them to decide whether a fault is safe. Steady-state mon
 system stays healthy during a fault.
 """
 
-from __future__ import annotations
-
 from collections.abc import Callable, Mapping
 from functools import partial
 from pathlib import Path

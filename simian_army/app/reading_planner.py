@@ -1,7 +1,5 @@
 """Decide whose requests and progress Prometheus is queried for, after a fault."""
 
-from __future__ import annotations
-
 from collections.abc import Callable, Collection, Sequence
 from functools import partial
 from typing import cast

@@ -1,7 +1,5 @@
 """Query Prometheus for workloads' requests and progress, after a fault and in ``simian check``."""
 
-from __future__ import annotations
-
 from collections.abc import Mapping, Sequence
 from datetime import timedelta
 from functools import partial

@@ -1,7 +1,5 @@
 """Read the state of the retests that owners request for their own failures."""
 
-from __future__ import annotations
-
 from simian_army.agent.failure_watcher import FailureWatcher
 from simian_army.app.fleet import Fleet
 from simian_army.results.explain.retest_status import RetestStatus

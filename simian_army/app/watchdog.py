@@ -4,8 +4,6 @@ The agent starts the watchdog and gives it a record of each active fault. The wa
 `watchdog_process.py`.
 """
 
-from __future__ import annotations
-
 import json
 import os
 import subprocess

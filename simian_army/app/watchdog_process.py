@@ -1,7 +1,5 @@
 """Build the watchdog, the second process that reverts active faults if the agent dies."""
 
-from __future__ import annotations
-
 from collections.abc import Iterator
 from contextlib import ExitStack, contextmanager
 

@@ -1,7 +1,5 @@
 """Build the HTTP API that rollout tools and CI/CD pipelines call. It runs in the agent or in `simian serve`."""
 
-from __future__ import annotations
-
 from collections.abc import Callable, Iterator, Mapping, Sequence
 from contextlib import AbstractContextManager, ExitStack, contextmanager
 from functools import partial

@@ -3,8 +3,6 @@
 They are used by `simian leave`, and by `simian revert` during a ledger outage.
 """
 
-from __future__ import annotations
-
 from collections.abc import Iterator, Mapping
 from contextlib import ExitStack, contextmanager, suppress
 from typing import TYPE_CHECKING

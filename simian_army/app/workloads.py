@@ -1,7 +1,5 @@
 """List a cluster's workloads, and find the dependencies that annotations declare or resilience tests found."""
 
-from __future__ import annotations
-
 from collections import defaultdict
 from contextlib import suppress
 from datetime import timedelta

@@ -1,7 +1,5 @@
 """The ``simian`` command line: this entry point, one module per command, and shared code in ``common/``."""
 
-from __future__ import annotations
-
 import atexit
 import codecs
 import gc

@@ -3,8 +3,6 @@
 After a failure, new faults and releases are blocked for the affected workload. Recording the cause lifts that block.
 """
 
-from __future__ import annotations
-
 from collections.abc import Sequence
 from contextlib import suppress
 from itertools import islice

@@ -1,7 +1,5 @@
 """``simian approve``: approve a run that another user has requested."""
 
-from __future__ import annotations
-
 import sys
 from contextlib import redirect_stdout
 from typing import Annotated

@@ -1,7 +1,5 @@
 """``simian audit``: show and verify the tamper-evident event log."""
 
-from __future__ import annotations
-
 import heapq
 import json
 import re

@@ -1,7 +1,5 @@
 """``simian audit copy``: copy all events from the previous ledger into a new one."""
 
-from __future__ import annotations
-
 from collections.abc import Sequence
 from contextlib import nullcontext
 from functools import partial

@@ -1,7 +1,5 @@
 """Find the ledger events for ``simian audit --target``: a workload's own, and those of the faults that reached it."""
 
-from __future__ import annotations
-
 import json
 import re
 from collections.abc import Mapping, Sequence

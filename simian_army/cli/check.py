@@ -1,7 +1,5 @@
 """``simian check``: verify that everything a run depends on is working."""
 
-from __future__ import annotations
-
 from base64 import b64decode
 from collections.abc import Iterator, Sequence
 from pathlib import Path

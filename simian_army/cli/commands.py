@@ -1,7 +1,5 @@
 """The ``simian`` command. Each subcommand is a module in this package or a feature's, imported on first use."""
 
-from __future__ import annotations
-
 from collections.abc import Mapping
 from importlib import import_module
 from pathlib import Path

@@ -1,7 +1,5 @@
 """``simian conform``: show which workloads would not survive a fault, and how to fix them."""
 
-from __future__ import annotations
-
 import json
 from collections.abc import Sequence
 from contextlib import suppress

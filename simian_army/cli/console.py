@@ -1,7 +1,5 @@
 """``simian console``: open the web UI for watching, stopping and starting faults."""
 
-from __future__ import annotations
-
 import atexit
 import html
 import tempfile

@@ -1,7 +1,5 @@
 """``simian coverage``: show which workloads are tested, with one column for each test or fault."""
 
-from __future__ import annotations
-
 from collections.abc import Iterator, Sequence
 from contextlib import contextmanager, suppress
 from pathlib import Path

@@ -1,7 +1,5 @@
 """Print the result of ``simian coverage``: every workload of a small fleet, and counts for a large one."""
 
-from __future__ import annotations
-
 from collections.abc import Sequence
 from shlex import quote
 

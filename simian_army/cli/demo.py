@@ -3,8 +3,6 @@
 Each step is a function whose docstring is printed as its heading. The run that fails continues in the background.
 """
 
-from __future__ import annotations
-
 import tempfile
 from collections.abc import Callable
 from importlib.util import find_spec

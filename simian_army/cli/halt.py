@@ -1,7 +1,5 @@
 """``simian halt``: block new faults and revert the active ones."""
 
-from __future__ import annotations
-
 from functools import partial
 from pathlib import Path
 from typing import TYPE_CHECKING

@@ -3,8 +3,6 @@
 With ``--beat``, the command instead checks the watchdog, the process that reverts faults if the agent dies.
 """
 
-from __future__ import annotations
-
 import json
 from contextlib import closing
 from http import HTTPStatus

@@ -1,7 +1,5 @@
 """``simian iam``: print the AWS IAM policy that a configuration needs."""
 
-from __future__ import annotations
-
 import json
 from typing import Annotated
 

@@ -1,7 +1,5 @@
 """``simian init``: write a starter configuration."""
 
-from __future__ import annotations
-
 import secrets
 import shlex
 from base64 import b64encode

@@ -1,7 +1,5 @@
 """``simian inject``: inject one fault now, without a monkey in the configuration."""
 
-from __future__ import annotations
-
 from collections.abc import Sequence
 from typing import Annotated, Any
 

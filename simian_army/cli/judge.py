@@ -1,7 +1,5 @@
 """``simian judge``: compare a release's metrics with those of the previous release."""
 
-from __future__ import annotations
-
 import math
 import os
 import re

@@ -3,8 +3,6 @@
 The command also stops the watchdog, the second process that reverts faults if the agent dies.
 """
 
-from __future__ import annotations
-
 from typing import Annotated
 
 import typer

@@ -1,7 +1,5 @@
 """``simian once``: run one monkey immediately."""
 
-from __future__ import annotations
-
 from typing import Annotated
 
 import typer

@@ -1,7 +1,5 @@
 """``simian plan``: show when each monkey runs and what it reaches, and predict the faults of each run."""
 
-from __future__ import annotations
-
 from collections import Counter
 from collections.abc import Mapping, Sequence
 from datetime import datetime, timedelta

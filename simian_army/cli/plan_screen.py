@@ -1,7 +1,5 @@
 """Summarise ``simian plan``: when each monkey runs, how often workloads get a fault, and which never do."""
 
-from __future__ import annotations
-
 from collections.abc import Mapping, Sequence
 from datetime import datetime, timedelta, tzinfo
 

@@ -1,7 +1,5 @@
 """``simian plugins``: list the installed monkeys, faults, guards, notifiers and rules."""
 
-from __future__ import annotations
-
 import inspect
 from collections.abc import Iterator
 from importlib.metadata import version

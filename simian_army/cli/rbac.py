@@ -3,8 +3,6 @@
 The agent and the watchdog each get their own service account. The watchdog reverts faults if the agent dies.
 """
 
-from __future__ import annotations
-
 import re
 from typing import Annotated, Any
 

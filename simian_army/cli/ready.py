@@ -3,8 +3,6 @@
 A release is blocked while the workload has an active fault, or a failed run that has not been analysed.
 """
 
-from __future__ import annotations
-
 from collections.abc import Sequence
 from contextlib import ExitStack, suppress
 from functools import cache

@@ -1,7 +1,5 @@
 """``simian report``: report on a run, a game day or a period of time, as Markdown, JSON, JUnit XML or HTML."""
 
-from __future__ import annotations
-
 from contextlib import AbstractContextManager, nullcontext
 from functools import partial
 from pathlib import Path

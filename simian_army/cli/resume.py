@@ -1,7 +1,5 @@
 """``simian resume``: lift the halt."""
 
-from __future__ import annotations
-
 from functools import partial
 from pathlib import Path
 from typing import TYPE_CHECKING

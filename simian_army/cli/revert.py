@@ -1,7 +1,5 @@
 """``simian revert``: revert the faults of one run, or of all runs, before their deadline."""
 
-from __future__ import annotations
-
 from collections.abc import Sequence
 from functools import partial
 from pathlib import Path

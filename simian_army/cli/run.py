@@ -1,7 +1,5 @@
 """``simian run``: run the agent, which injects faults on schedule, and reload it when its configuration changes."""
 
-from __future__ import annotations
-
 import sys
 import threading
 from collections.abc import Callable, Iterator

@@ -1,7 +1,5 @@
 """``simian sandbox``: run the demo cluster with an agent and its console, for practice."""
 
-from __future__ import annotations
-
 from pathlib import Path
 from shlex import quote, split
 from typing import Annotated

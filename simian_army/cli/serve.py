@@ -1,7 +1,5 @@
 """``simian serve``: serve canary verdicts to rollout tools over HTTP, without an agent."""
 
-from __future__ import annotations
-
 import threading
 from contextlib import ExitStack
 

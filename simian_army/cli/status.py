@@ -1,7 +1,5 @@
 """``simian status``: show the fleet's summary, its active faults and its upcoming runs."""
 
-from __future__ import annotations
-
 from collections.abc import Callable, Iterator, Sequence
 from contextlib import ExitStack, closing, contextmanager, suppress
 from datetime import datetime, timedelta, tzinfo

@@ -1,7 +1,5 @@
 """``simian watchdog``: run the watchdog, a second process that reverts faults if the agent dies."""
 
-from __future__ import annotations
-
 from pathlib import Path
 from typing import Annotated
 

@@ -1,7 +1,5 @@
 """``simian why``: explain whether a target can receive a fault, which guards deny it, and what would change that."""
 
-from __future__ import annotations
-
 from collections import Counter, defaultdict
 from collections.abc import Container, Iterator, Sequence
 from contextlib import suppress

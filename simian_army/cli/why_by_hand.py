@@ -1,7 +1,5 @@
 """The part of ``simian why`` about faults by hand, which is shown if the configuration has ``safety.by_hand``."""
 
-from __future__ import annotations
-
 from collections import defaultdict
 from collections.abc import Collection, Sequence
 from concurrent.futures import Future

@@ -3,8 +3,6 @@
 These checks stop other websites in the same browser from using the console. ``secret.py`` keeps other users out.
 """
 
-from __future__ import annotations
-
 import asyncio
 from collections.abc import Mapping
 from contextlib import suppress

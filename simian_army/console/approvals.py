@@ -1,7 +1,5 @@
 """The button that approves a pending run, as `simian approve` does. *Reject* is the same request as *Stop this*."""
 
-from __future__ import annotations
-
 import threading
 
 from simian_army.actions.approve import approve_run

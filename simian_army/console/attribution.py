@@ -4,8 +4,6 @@ The verdict is "no" only if the workload's name can be resolved, the ledger cove
 ruled out.
 """
 
-from __future__ import annotations
-
 from collections.abc import Collection, Iterator, Mapping, Sequence
 from datetime import datetime, timedelta
 

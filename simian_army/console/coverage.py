@@ -1,7 +1,5 @@
 """The console's coverage: the map on the home page, and the page with the matrix and its filter."""
 
-from __future__ import annotations
-
 from collections.abc import Mapping
 from functools import lru_cache, partial
 

@@ -1,7 +1,5 @@
 """Look up who calls the targets of recent faults now, because the ledger may not have all of their callers yet."""
 
-from __future__ import annotations
-
 from collections import defaultdict
 from collections.abc import Callable, Iterable, Sequence
 from functools import cache

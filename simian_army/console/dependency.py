@@ -1,7 +1,5 @@
 """The console page that answers "what breaks if this dependency fails?"."""
 
-from __future__ import annotations
-
 from collections.abc import Mapping
 from functools import partial
 

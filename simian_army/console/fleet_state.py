@@ -4,8 +4,6 @@ These reads can be slow, so they run in the background and all open pages share 
 stops waiting for it after a few seconds. Nothing is read unless a page is open.
 """
 
-from __future__ import annotations
-
 import threading
 from collections.abc import Callable, Mapping
 from concurrent.futures import Future, wait

@@ -4,8 +4,6 @@ The ledger has no index on workloads, and results are derived from events. Each 
 number of runs, and links to the older ones, so that its cost does not grow with the ledger.
 """
 
-from __future__ import annotations
-
 import re
 from collections.abc import Iterator, Mapping, Sequence
 from functools import cache, partial

@@ -1,7 +1,5 @@
 """Inject one fault from a workload's page, as `simian inject` does: first a preview, then a confirmation."""
 
-from __future__ import annotations
-
 from collections.abc import Collection, Iterator, Mapping
 from datetime import timedelta
 from urllib.parse import urlencode

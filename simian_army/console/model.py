@@ -1,7 +1,5 @@
 """The web console's data types: views, actions, requests, results and shared context."""
 
-from __future__ import annotations
-
 import threading
 from collections.abc import Callable, Iterator, Mapping, Sequence
 from contextlib import AbstractContextManager, ExitStack, contextmanager

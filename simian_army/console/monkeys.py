@@ -1,7 +1,5 @@
 """The console page that lists the monkeys, with a button that runs one as `simian once` does."""
 
-from __future__ import annotations
-
 import threading
 from collections.abc import Mapping, Sequence
 from concurrent.futures import FIRST_COMPLETED, Future, wait

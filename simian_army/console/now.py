@@ -4,8 +4,6 @@ It opens with the fleet's summary and the active faults. The map of all workload
 recently follow.
 """
 
-from __future__ import annotations
-
 from collections.abc import Iterator, Mapping, Sequence
 from datetime import datetime, timedelta
 from functools import cache, partial

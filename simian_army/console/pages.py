@@ -1,7 +1,5 @@
 """Render the console's HTML pages from the files in ``templates/``, which can reuse the HTML report's templates."""
 
-from __future__ import annotations
-
 from collections.abc import Mapping, Sequence
 from functools import cache, partial
 from pathlib import Path

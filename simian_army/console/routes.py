@@ -4,8 +4,6 @@ Handlers do their reads and writes in background threads. Shutdown does not wait
 never keeps the agent from stopping.
 """
 
-from __future__ import annotations
-
 import asyncio
 import json
 import secrets

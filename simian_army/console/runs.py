@@ -1,7 +1,5 @@
 """Describe a run for the console's pages. They all use this module, so a run has the same result on each."""
 
-from __future__ import annotations
-
 from collections.abc import Callable, Iterable, Sequence
 from datetime import datetime
 from functools import lru_cache

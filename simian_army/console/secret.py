@@ -4,8 +4,6 @@ The secret is in the query and not in a cookie, because a browser sends a cookie
 those of other local users.
 """
 
-from __future__ import annotations
-
 import hmac
 import re
 from datetime import datetime, timedelta

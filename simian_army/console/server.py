@@ -1,7 +1,5 @@
 """Serve the console on a loopback address, either from `simian console` or from an agent."""
 
-from __future__ import annotations
-
 import errno
 from collections.abc import Iterator, Sequence
 from contextlib import ExitStack, contextmanager

@@ -1,7 +1,5 @@
 """The buttons that stop faults and lift a halt. They are equivalent to `simian revert`, `halt` and `resume`."""
 
-from __future__ import annotations
-
 from collections.abc import Callable, Iterator, Sequence
 from functools import partial
 

@@ -1,7 +1,5 @@
 """Issue and read the tickets that pass a verified name from a restricted session to the console."""
 
-from __future__ import annotations
-
 import hmac
 from datetime import datetime, timedelta
 

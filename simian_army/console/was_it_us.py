@@ -3,8 +3,6 @@
 It shows whether a fault affected a workload at a given time, and whether the workload could be targeted now.
 """
 
-from __future__ import annotations
-
 import re
 import threading
 from collections.abc import Iterator, Mapping, Sequence

@@ -4,8 +4,6 @@ It shows the workload's view, its resilience tests as their report does, and for
 analysing and retesting a failed one.
 """
 
-from __future__ import annotations
-
 import json
 import threading
 from collections.abc import Callable, Iterator, Mapping, Sequence

@@ -1,7 +1,5 @@
 """Keep the views of the workloads whose pages are open. Their sources are read in the background."""
 
-from __future__ import annotations
-
 import threading
 from collections.abc import Mapping
 

@@ -3,8 +3,6 @@
 They are read once, by ``FaultOptions.of``.
 """
 
-from __future__ import annotations
-
 from collections.abc import Callable, Collection, Container, Iterable, Iterator, Mapping, Sequence
 from datetime import timedelta
 from typing import Protocol, Self

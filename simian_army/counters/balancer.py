@@ -4,8 +4,6 @@ CloudWatch has a sum for each minute, which arrives late, and is omitted if it i
 scrape, at the minute's end.
 """
 
-from __future__ import annotations
-
 from collections.abc import Callable, Sequence
 from itertools import accumulate
 

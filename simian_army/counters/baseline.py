@@ -1,7 +1,5 @@
 """Find a Service's usual traffic and errors in the scrapes before a fault, without its rollouts and outages."""
 
-from __future__ import annotations
-
 import math
 from collections import Counter
 from collections.abc import Sequence

@@ -1,7 +1,5 @@
 """Find clumps of errors, and decide whether a fault's clump resembles those that the Service had anyway."""
 
-from __future__ import annotations
-
 import math
 from collections.abc import Sequence
 from itertools import groupby

@@ -1,7 +1,5 @@
 """Read from Prometheus whether a worker's pods continued their work after a fault."""
 
-from __future__ import annotations
-
 from collections import defaultdict
 from collections.abc import Iterator, Mapping, Sequence
 from itertools import pairwise

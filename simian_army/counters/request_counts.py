@@ -4,8 +4,6 @@ The window begins at the last scrape before the fault, and ends when the Service
 are counted. Everything here is a pure function of the samples, so recorded and generated histories can be replayed.
 """
 
-from __future__ import annotations
-
 import math
 from collections.abc import Iterator, Sequence
 from itertools import takewhile

@@ -1,7 +1,5 @@
 """Read a Service's real requests during a fault from Prometheus."""
 
-from __future__ import annotations
-
 from collections.abc import Iterable, Sequence
 
 from simian_army.core.evidence.real_work import UserRequests

@@ -1,7 +1,5 @@
 """Describe where real requests are counted, by a preset or by the selectors that users write."""
 
-from __future__ import annotations
-
 import re
 from functools import cache
 

@@ -1,7 +1,5 @@
 """Raw Prometheus samples, with the times at which they were scraped. All times are Unix times."""
 
-from __future__ import annotations
-
 import json
 import math
 from collections.abc import Iterable, Sequence

@@ -4,8 +4,6 @@ PromQL's ``increase()`` cannot do this: it ignores a series' first sample, and t
 begins with the first error.
 """
 
-from __future__ import annotations
-
 import math
 from bisect import bisect_left, bisect_right
 from collections import defaultdict

@@ -1,7 +1,5 @@
 """How long the readers wait for scrapes, and when they read again. All times are Unix times."""
 
-from __future__ import annotations
-
 from msgspec import Struct
 
 from simian_army.core.evidence.real_work import UserRequests, WorkerProgress

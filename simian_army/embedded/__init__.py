@@ -1,7 +1,5 @@
 """Mock Kubernetes, AWS and toxiproxy servers that listen on 127.0.0.1, for the demo and for tests."""
 
-from __future__ import annotations
-
 from abc import ABC, abstractmethod
 from types import TracebackType
 from typing import Self

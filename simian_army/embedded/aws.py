@@ -1,7 +1,5 @@
 """The embedded AWS API: a moto server that listens on a free port on ``127.0.0.1``."""
 
-from __future__ import annotations
-
 import io
 import logging
 import os

@@ -3,8 +3,6 @@
 Some of these resources have opted in to faults.
 """
 
-from __future__ import annotations
-
 from collections.abc import Iterator
 from contextlib import contextmanager
 from typing import Any

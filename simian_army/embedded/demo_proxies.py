@@ -1,7 +1,5 @@
 """The proxies that ``simian demo`` uses. They run on an embedded toxiproxy server and share one upstream service."""
 
-from __future__ import annotations
-
 import asyncio
 from collections.abc import Iterator
 from contextlib import contextmanager

@@ -1,7 +1,5 @@
 """The table of this process's faults, and the runs that have been stopped."""
 
-from __future__ import annotations
-
 import math
 import threading
 from datetime import timedelta

@@ -1,7 +1,5 @@
 """Find the callers of a latency, route or partition fault, and read their labels for the ``callers`` guard."""
 
-from __future__ import annotations
-
 from collections import defaultdict
 from collections.abc import Collection, Iterator, Mapping, Sequence
 

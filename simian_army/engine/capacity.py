@@ -1,7 +1,5 @@
 """Read the nodes and their loads for the guards. The loads take a list of all pods, so most faults go without them."""
 
-from __future__ import annotations
-
 from collections.abc import Callable, Sequence
 
 from simian_army.core.fault_options import BLAST_RADIUS, FaultOptions

@@ -4,8 +4,6 @@ This step reads the target's current state, collects the data that the guards ne
 guard.
 """
 
-from __future__ import annotations
-
 from collections.abc import Mapping, Sequence
 from datetime import datetime, timedelta
 from functools import partial

@@ -1,7 +1,5 @@
 """Confine a search to the namespace of a named target, so that its cost does not depend on the cluster's size."""
 
-from __future__ import annotations
-
 from contextlib import suppress
 
 from simian_army.core.model.entities import Target

@@ -4,8 +4,6 @@ Code that only selects targets takes a ``SelectContext``, and code that only che
 ``EngineContext`` inherits from both, and adds what is needed to inject and measure faults.
 """
 
-from __future__ import annotations
-
 import threading
 from collections.abc import Callable, Collection, Mapping, Sequence
 from dataclasses import dataclass, field

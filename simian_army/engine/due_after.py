@@ -1,7 +1,5 @@
 """Prioritise groups that have gone too long without a fault (the ``due_after`` setting)."""
 
-from __future__ import annotations
-
 import threading
 from collections import Counter
 from collections.abc import Collection, Iterable, Mapping, Sequence

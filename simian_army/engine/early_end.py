@@ -3,8 +3,6 @@
 This happens if faults are halted, if the target is no longer opted in, or if the agent process was paused.
 """
 
-from __future__ import annotations
-
 import threading
 from collections import defaultdict
 from collections.abc import Callable, Iterable

@@ -5,8 +5,6 @@ a module in this package. ``hold.py`` then continues in the background with step
 and ``tracker.py`` follows the fault to its verdict.
 """
 
-from __future__ import annotations
-
 from collections.abc import Callable, Collection, Sequence
 from datetime import datetime
 from functools import partial

@@ -4,8 +4,6 @@ The implementations are in ``simian_army/extensions/``. No hook can delay or pre
 in a thread of its own, and neither the thread that watches the faults nor those that revert them ever call it.
 """
 
-from __future__ import annotations
-
 import logging
 import threading
 from collections.abc import Callable, Mapping, Sequence

@@ -4,8 +4,6 @@ These are steps 1 and 2 of a monkey's run (see ``engine.py``). An agent performs
 is due.
 """
 
-from __future__ import annotations
-
 import hashlib
 from collections.abc import Iterable, Iterator, Sequence
 from contextlib import contextmanager, suppress

@@ -7,8 +7,6 @@ check fails, a pod crashes, the watchdog is lost, the agent stops, or the platfo
 be reverted, such as a killed pod, stays active until its group has recovered.
 """
 
-from __future__ import annotations
-
 import logging
 import threading
 from collections.abc import Callable, Iterator, Mapping, Sequence

@@ -1,7 +1,5 @@
 """Track the faults that this process is injecting, for crash recovery."""
 
-from __future__ import annotations
-
 import threading
 from collections.abc import Iterator
 from contextlib import contextmanager

@@ -3,8 +3,6 @@
 This is step 7 of a monkey's run (see ``engine.py``).
 """
 
-from __future__ import annotations
-
 from simian_army.core.events.event import HeldFault, Phase
 from simian_army.core.events.payloads.faults import EffectData
 from simian_army.core.model.entities import Fix

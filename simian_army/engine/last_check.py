@@ -1,7 +1,5 @@
 """Check that the system is healthy just before a fault is recorded, and again before a Service is redirected."""
 
-from __future__ import annotations
-
 from msgspec import Struct
 
 from simian_army.core.events.event import HeldFault, Run

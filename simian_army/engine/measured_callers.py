@@ -4,8 +4,6 @@ A pod that is cut off stays in its Service, so a share of its workload's request
 measured as a caller, or has a pod cut off too, the errors would be blamed on how it handles its dependency.
 """
 
-from __future__ import annotations
-
 from collections.abc import Collection
 
 from simian_army.core.events.event import Phase, Run

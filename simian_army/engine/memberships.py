@@ -1,7 +1,5 @@
 """Read the size and members of the cloud groups that a fault affects, so that the intent can store them."""
 
-from __future__ import annotations
-
 from collections.abc import Mapping
 
 from simian_army.core.fault_options import BLAST_RADIUS, TARGET, FaultOptions

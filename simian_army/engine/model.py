@@ -1,7 +1,5 @@
 """The values passed between the engine's steps: candidates, checked faults, and the fired run."""
 
-from __future__ import annotations
-
 from collections import Counter, defaultdict
 from collections.abc import Mapping, Sequence
 from datetime import datetime

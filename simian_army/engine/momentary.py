@@ -1,7 +1,5 @@
 """Detect the end of an irreversible fault, such as a killed pod. The fault is over once its group has recovered."""
 
-from __future__ import annotations
-
 import math
 from collections.abc import Callable
 

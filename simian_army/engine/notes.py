@@ -1,7 +1,5 @@
 """Collect the notes that a run's result shows about its inputs: ignored annotations, and a dry run's parameters."""
 
-from __future__ import annotations
-
 from collections.abc import Iterator, Mapping, Sequence
 from contextlib import suppress
 

@@ -3,8 +3,6 @@
 This is step 8 of a monkey's run (see ``engine.py``).
 """
 
-from __future__ import annotations
-
 import threading
 from collections.abc import Callable
 from datetime import timedelta

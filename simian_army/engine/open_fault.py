@@ -1,7 +1,5 @@
 """The state of a fault that has not ended yet."""
 
-from __future__ import annotations
-
 import math
 
 from msgspec import Struct, field

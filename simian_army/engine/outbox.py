@@ -1,7 +1,5 @@
 """Record fault events even while the ledger is down, by buffering them (on disk if possible) and retrying."""
 
-from __future__ import annotations
-
 import logging
 import threading
 from collections.abc import Sequence

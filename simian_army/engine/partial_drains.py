@@ -4,8 +4,6 @@ The pods that stay are removed from the blast radius. Every guard then checks th
 wrong choice here can only cause a denial.
 """
 
-from __future__ import annotations
-
 from collections import defaultdict
 from collections.abc import Sequence
 from typing import ClassVar

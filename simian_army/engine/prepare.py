@@ -3,8 +3,6 @@
 This is step 5 of a monkey's run (see ``engine.py``).
 """
 
-from __future__ import annotations
-
 from collections.abc import Collection, Mapping, Sequence
 from datetime import timedelta
 

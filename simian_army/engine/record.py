@@ -3,8 +3,6 @@
 This is step 6 of a monkey's run (see ``engine.py``).
 """
 
-from __future__ import annotations
-
 from collections.abc import Iterable, Sequence
 from datetime import datetime, timedelta
 from functools import partial

@@ -1,7 +1,5 @@
 """Revert faults, individually or in batches, retrying until the platform confirms the revert."""
 
-from __future__ import annotations
-
 from collections import defaultdict
 from collections.abc import Callable, Iterable, Sequence
 from typing import Protocol

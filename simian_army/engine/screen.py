@@ -3,8 +3,6 @@
 This is step 2 of a monkey's run (see ``engine.py``). It uses only the guards that can decide from the target alone.
 """
 
-from __future__ import annotations
-
 from collections import Counter
 from collections.abc import Callable, Sequence
 from functools import lru_cache

@@ -5,8 +5,6 @@ If it has a per-group fault frequency, such as one fault per group every five da
 separately.
 """
 
-from __future__ import annotations
-
 import hashlib
 from base64 import b32encode
 from collections import Counter

@@ -26,8 +26,6 @@ agent leaves the others to the next process, which watches their pods and reads 
 on one, so it also judges the faults that are ``collecting``, which are then inconclusive at best.
 """
 
-from __future__ import annotations
-
 import logging
 from collections import defaultdict
 from collections.abc import Callable, Iterator, Mapping, Sequence

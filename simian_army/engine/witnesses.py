@@ -3,8 +3,6 @@
 Such a fault tests the Service's callers. The target's own recovery shows nothing about them.
 """
 
-from __future__ import annotations
-
 from collections.abc import Collection
 
 from simian_army.core.fault_options import FaultKinds

@@ -1,7 +1,5 @@
 """The base class of the extensions, which gives each one its fault and the engine."""
 
-from __future__ import annotations
-
 from simian_army.core.events.event import HeldFault
 from simian_army.engine.context import EngineContext
 from simian_army.engine.extension import Extension

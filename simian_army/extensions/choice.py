@@ -1,7 +1,5 @@
 """Choose a fault's extension by the options that its kind declares."""
 
-from __future__ import annotations
-
 from msgspec import field
 
 from simian_army.core.util.values import Value

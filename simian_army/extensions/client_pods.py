@@ -1,7 +1,5 @@
 """Find the pods behind the source addresses that a proxy pod or an injector has seen."""
 
-from __future__ import annotations
-
 from collections.abc import Collection, Iterator
 
 from simian_army.core.model.entities import Selector, Target

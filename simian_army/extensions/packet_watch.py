@@ -1,7 +1,5 @@
 """Follow a packet fault's counters, to learn who feels it, and end it if one of those workloads has opted out."""
 
-from __future__ import annotations
-
 from collections.abc import Sequence
 from typing import cast
 

@@ -1,7 +1,5 @@
 """Learn which workloads use a fault's proxy pods."""
 
-from __future__ import annotations
-
 import math
 from collections.abc import Container, Iterable, Mapping
 from contextlib import suppress

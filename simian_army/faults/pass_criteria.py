@@ -1,7 +1,5 @@
 """The pass criteria that several faults share."""
 
-from __future__ import annotations
-
 from simian_army.core.evidence.pass_criteria import PassCriteria
 from simian_army.core.model.entities import Fault
 from simian_army.core.plugins.ports.toxiproxy import toxic_params, toxics_from_params

@@ -1,7 +1,5 @@
 """Build the coverage table: each workload's latest results, and why the guards keep it from having others."""
 
-from __future__ import annotations
-
 from collections import Counter
 from collections.abc import Callable, Collection, Mapping, Sequence
 from datetime import datetime

@@ -4,8 +4,6 @@ Each group gets two figures: its number of faults in this forecast, which depend
 weekly average, which does not.
 """
 
-from __future__ import annotations
-
 from collections import Counter, defaultdict
 from collections.abc import Mapping
 from collections.abc import Set as AbstractSet

@@ -1,7 +1,5 @@
 """Read from a target's opt-in labels which faults its owner expects, even if no monkey uses them."""
 
-from __future__ import annotations
-
 from simian_army.core.model.entities import Target
 from simian_army.core.plugins.discovery import DEFAULT_FAULT
 

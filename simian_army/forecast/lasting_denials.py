@@ -1,7 +1,5 @@
 """Remember denials that cannot change for a while, so that a forecast does not repeat their checks in every run."""
 
-from __future__ import annotations
-
 from datetime import datetime, timedelta
 
 from msgspec import Struct, field

@@ -1,7 +1,5 @@
 """Simulate the ledger's contents at a future time, assuming that every run before then succeeds."""
 
-from __future__ import annotations
-
 from collections.abc import Sequence
 from copy import copy
 from datetime import datetime, timedelta

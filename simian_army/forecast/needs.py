@@ -3,8 +3,6 @@
 A guard's denial hides what comes after it, so this module checks the fault as if its labels were already set.
 """
 
-from __future__ import annotations
-
 import dataclasses
 from collections.abc import Iterator, Sequence
 from contextlib import suppress

@@ -1,7 +1,5 @@
 """Predict what one future run will do, by selecting targets and checking guards without injecting any faults."""
 
-from __future__ import annotations
-
 import threading
 from collections import Counter
 from collections.abc import Callable, Mapping, Sequence

@@ -1,7 +1,5 @@
 """Cache a platform's responses, so that a forecast does not repeat the same requests for every simulated run."""
 
-from __future__ import annotations
-
 import json
 from collections.abc import Callable, Collection, Hashable, Iterable, Mapping, Sequence
 from functools import partial

@@ -1,7 +1,5 @@
 """Find which of a monkey's groups can get a fault, and which stay denied until their owner or the fleet changes."""
 
-from __future__ import annotations
-
 from collections.abc import Sequence
 from dataclasses import dataclass, field
 from datetime import datetime

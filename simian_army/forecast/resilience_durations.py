@@ -1,7 +1,5 @@
 """Estimate how long resilience tests take. Their time limit allows for the worst case, so it is far too long."""
 
-from __future__ import annotations
-
 from collections import defaultdict
 from collections.abc import Iterable
 from datetime import timedelta

@@ -4,8 +4,6 @@ Two settings can cause a skip: the monkey's mode (how many targets a run selects
 is targeted).
 """
 
-from __future__ import annotations
-
 from collections.abc import Sequence
 from datetime import datetime
 from random import Random

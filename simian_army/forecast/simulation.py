@@ -1,7 +1,5 @@
 """Simulate the runs scheduled over several days. Each run's forecast accounts for the faults simulated before it."""
 
-from __future__ import annotations
-
 import heapq
 from collections.abc import Callable, Collection, Iterable, Iterator, Mapping, Sequence
 from datetime import datetime, timedelta

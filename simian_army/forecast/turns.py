@@ -1,7 +1,5 @@
 """Estimate how often each of a monkey's groups gets its turn, from the schedule and the budget's limits alone."""
 
-from __future__ import annotations
-
 from collections import Counter
 from collections.abc import Mapping, Sequence
 from datetime import datetime, timedelta

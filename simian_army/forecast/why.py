@@ -1,7 +1,5 @@
 """Explain why each monkey can or cannot inject a fault into a target, both now and in upcoming runs."""
 
-from __future__ import annotations
-
 from collections import Counter
 from collections.abc import Callable, Collection, Iterable, Iterator, Mapping, Sequence
 from contextlib import suppress

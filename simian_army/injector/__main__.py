@@ -1,7 +1,5 @@
 """Apply the fault that the argument describes, and log its status every second until it ends."""
 
-from __future__ import annotations
-
 import signal
 import sys
 from contextlib import ExitStack

@@ -4,8 +4,6 @@ A client that times out closes its connection, but the server never receives tha
 locks until its own keepalive fails, which takes two hours by default.
 """
 
-from __future__ import annotations
-
 import socket
 import struct
 import threading

@@ -1,7 +1,5 @@
 """An injector's argument, and the status that it reports in its log."""
 
-from __future__ import annotations
-
 from ipaddress import ip_address
 from typing import Annotated, Literal
 

@@ -1,7 +1,5 @@
 """Enter a pod's network namespace, and read its interfaces, routes and ports."""
 
-from __future__ import annotations
-
 import errno
 import fcntl
 import os

@@ -1,7 +1,5 @@
 """The queueing discipline that delays the packets which our nftables rules assign to its fourth band."""
 
-from __future__ import annotations
-
 import json
 import subprocess
 import threading

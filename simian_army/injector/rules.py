@@ -4,8 +4,6 @@ If the injector dies, the kernel deletes the table, which belongs to the injecto
 of the set ``lease`` expire, and the rules match nothing.
 """
 
-from __future__ import annotations
-
 import ctypes
 import json
 import socket

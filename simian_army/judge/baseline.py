@@ -4,8 +4,6 @@ The baseline describes how the pods or instances that the fault will affect norm
 strongly that difference is autocorrelated.
 """
 
-from __future__ import annotations
-
 import math
 from collections.abc import Sequence
 

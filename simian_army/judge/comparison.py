@@ -1,7 +1,5 @@
 """Compare the pods or instances that a fault affects with their unaffected peers, during and after the fault."""
 
-from __future__ import annotations
-
 import math
 import threading
 from collections.abc import Sequence

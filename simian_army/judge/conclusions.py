@@ -1,7 +1,5 @@
 """Reach a final verdict on a metric by running one statistical test on all of its samples."""
 
-from __future__ import annotations
-
 import math
 from collections.abc import Sequence
 

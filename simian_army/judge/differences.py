@@ -1,7 +1,5 @@
 """Calculate how much a metric differs between the affected and control groups, and describe the result in words."""
 
-from __future__ import annotations
-
 import math
 import operator
 from collections.abc import Iterable, Iterator

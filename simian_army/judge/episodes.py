@@ -7,8 +7,6 @@ then checks whether that range stands out from the noise in the other samples.
 The constants are calibrated by simulation. Run ``python -m benchmarks.rollouts`` after changing them.
 """
 
-from __future__ import annotations
-
 import math
 from collections.abc import Sequence
 from itertools import pairwise

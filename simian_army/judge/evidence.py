@@ -8,8 +8,6 @@ If there is no regression, each bet wins with a probability of at most 1/2. The 
 chance of ever reaching 20, no matter how often it is checked (Ville's inequality).
 """
 
-from __future__ import annotations
-
 import sys
 from collections.abc import Sequence
 from functools import lru_cache

@@ -3,8 +3,6 @@
 The method is robust to outliers and does not assume a normal distribution.
 """
 
-from __future__ import annotations
-
 import math
 from bisect import bisect_left, bisect_right
 from collections.abc import Sequence

@@ -13,8 +13,6 @@ or NaN means no data::
         judgement = judge.conclude()
 """
 
-from __future__ import annotations
-
 import math
 import sys
 from collections import Counter, defaultdict

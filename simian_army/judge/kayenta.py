@@ -7,8 +7,6 @@ This module follows spinnaker/kayenta (Apache License 2.0) at commit a69573be. I
 whereas Kayenta approximates them to within 0.0001.
 """
 
-from __future__ import annotations
-
 import math
 import statistics
 from collections import Counter, defaultdict

@@ -3,8 +3,6 @@
 With this history, a new verdict can take into account small regressions that have built up over several releases.
 """
 
-from __future__ import annotations
-
 from collections.abc import Callable
 from datetime import timedelta
 

@@ -4,8 +4,6 @@ Everything here is plain data: ``msgspec.to_builtins`` turns a ``Judgement`` int
 ``Conclusion``.
 """
 
-from __future__ import annotations
-
 import math
 from collections.abc import Sequence
 from typing import Literal

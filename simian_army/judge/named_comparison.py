@@ -4,8 +4,6 @@ No process has to remember when the new release started, because that time is in
 therefore handle a request and return the same result.
 """
 
-from __future__ import annotations
-
 import math
 import re
 from collections.abc import Sequence

@@ -5,8 +5,6 @@ difference that existed before the fault is subtracted. However, the metric has 
 itself is doing worse than at any time before the fault.
 """
 
-from __future__ import annotations
-
 from collections import deque
 
 from simian_army.core.util.values import Value

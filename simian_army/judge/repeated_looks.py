@@ -12,8 +12,6 @@ A regression that affects only some of the samples is detected by ``episodes.py`
 No state is kept between checks: the same samples give the same result.
 """
 
-from __future__ import annotations
-
 import math
 from collections.abc import Sequence
 from itertools import pairwise

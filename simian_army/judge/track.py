@@ -1,7 +1,5 @@
 """Track the evidence that a metric has regressed, updating it as each sample arrives."""
 
-from __future__ import annotations
-
 from collections.abc import Sequence
 from typing import cast
 

@@ -1,7 +1,5 @@
 """Compare the metrics of two releases, add the result to a history, and produce a table row for each metric."""
 
-from __future__ import annotations
-
 import hashlib
 import json
 import math

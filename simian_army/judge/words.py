@@ -1,7 +1,5 @@
 """Format metric results, so that they read the same in terminal tables and in reports."""
 
-from __future__ import annotations
-
 import math
 import re
 from collections.abc import Mapping, Sequence

@@ -1,7 +1,5 @@
 """Read the ledger state that guards need: active and recent faults, and any halt."""
 
-from __future__ import annotations
-
 from collections.abc import Mapping, Sequence
 from datetime import UTC, datetime, timedelta
 from threading import Lock

@@ -1,7 +1,5 @@
 """Read a ledger as if it already held the ends that a health check found, without saving them."""
 
-from __future__ import annotations
-
 from collections.abc import Collection, Iterable, Sequence
 from datetime import datetime
 from typing import Self

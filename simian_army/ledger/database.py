@@ -1,7 +1,5 @@
 """Code shared by SQLite and PostgreSQL: transactions, connection pooling, and errors that suggest a fix."""
 
-from __future__ import annotations
-
 import threading
 import weakref
 from abc import ABC, abstractmethod

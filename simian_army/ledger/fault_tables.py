@@ -7,8 +7,6 @@ A failure blocks new faults on the target's group, such as its Deployment, until
 Analyses of single workloads are applied when ``lines`` is read, so that earlier releases can still verify the table.
 """
 
-from __future__ import annotations
-
 from collections.abc import Iterable, Sequence
 from contextlib import suppress
 

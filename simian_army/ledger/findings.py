@@ -8,8 +8,6 @@ and reading it takes at most two hops.
 The response to a requested run repeats neither the run's findings nor its denials, which are restored in the same way.
 """
 
-from __future__ import annotations
-
 import hashlib
 from collections import Counter
 from collections.abc import Collection, Iterable, Iterator, Sequence

@@ -3,8 +3,6 @@
 The hash chain alone cannot reveal that its last rows were deleted, but a comparison with the head file can.
 """
 
-from __future__ import annotations
-
 import hmac
 import json
 import logging

@@ -5,8 +5,6 @@ rotation. That event is the first with the new key. It contains the previous row
 key can change neither the rows before it nor those after it.
 """
 
-from __future__ import annotations
-
 from collections.abc import Sequence
 
 from msgspec import Struct

@@ -1,7 +1,5 @@
 """Find the latest outcomes for each group of targets. This is done in SQL, as a ledger may have a million events."""
 
-from __future__ import annotations
-
 from collections.abc import Iterator, Mapping, Sequence
 
 from simian_army.core.events.event import AuditEvent, Phase

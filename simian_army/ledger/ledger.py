@@ -4,8 +4,6 @@ Before a fault touches its target, its INTENDED event is stored with everything 
 faults is updated in the same transaction, so after a crash that table lists everything that must be reverted.
 """
 
-from __future__ import annotations
-
 import logging
 from collections.abc import Callable, Collection, Iterable, Iterator, Mapping, Sequence
 from contextlib import contextmanager

@@ -1,7 +1,5 @@
 """Copy a whole ledger into another SQLite or PostgreSQL ledger, and verify the copy before committing it."""
 
-from __future__ import annotations
-
 from collections.abc import Callable, Iterator, Mapping, Sequence
 from contextlib import suppress
 

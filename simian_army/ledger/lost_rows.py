@@ -4,8 +4,6 @@ The lost rows may have held halts, failures and used budgets, so a leader that s
 after that records the loss, which accounts for every head file that was written without that record.
 """
 
-from __future__ import annotations
-
 from contextlib import suppress
 
 from simian_army.core.events.payloads.fleet import HaltData

@@ -13,8 +13,6 @@ This backend uses the same tables and hash chain as the SQLite backend.
 The tables' owner can disable the triggers that reject changes. The hash chain still reveals what was changed.
 """
 
-from __future__ import annotations
-
 import logging
 import math
 import re

@@ -3,8 +3,6 @@
 libpq has no option for this, but its OpenSSL accepts any certificate that is marked as trusted in the file.
 """
 
-from __future__ import annotations
-
 import os
 import ssl
 from collections.abc import Callable

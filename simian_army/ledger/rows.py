@@ -4,8 +4,6 @@ Columns hold only text and integers, so the database returns exactly what was ha
 columns and the previous row's hash, so changing a row without the fleet key breaks the chain.
 """
 
-from __future__ import annotations
-
 import hmac
 import json
 import re

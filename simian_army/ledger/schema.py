@@ -4,8 +4,6 @@
 to make queries for active faults fast. `simian audit verify` compares these two tables with the events.
 """
 
-from __future__ import annotations
-
 import re
 
 from simian_army.core.util.errors import LedgerError

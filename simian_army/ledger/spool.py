@@ -1,7 +1,5 @@
 """Buffer events in a file while the ledger is unavailable, so that they survive a crash."""
 
-from __future__ import annotations
-
 import errno
 import hashlib
 import hmac

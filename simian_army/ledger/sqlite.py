@@ -1,7 +1,5 @@
 """The SQLite ledger backend: durable after each commit, and safe for several processes to write to."""
 
-from __future__ import annotations
-
 import os
 import shutil
 import sqlite3

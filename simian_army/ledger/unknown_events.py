@@ -3,8 +3,6 @@
 Such an event may record harm, so its target gets no faults until its run has an outcome or is analysed.
 """
 
-from __future__ import annotations
-
 from simian_army.core.events.attempts import StoppedGroup
 from simian_army.core.events.event import Phase
 from simian_army.core.model.reasons import Code

@@ -4,8 +4,6 @@ The format is ``sqlite:///FILE`` or ``postgresql://USER:PASSWORD@HOST:PORT/DATAB
 scheme may be ``postgres``, and several servers may be listed as ``HOST:PORT,HOST:PORT``.
 """
 
-from __future__ import annotations
-
 import re
 from urllib.parse import parse_qsl, quote, unquote
 

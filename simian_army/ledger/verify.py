@@ -1,7 +1,5 @@
 """Detect tampering with the ledger, and report the affected rows."""
 
-from __future__ import annotations
-
 from collections.abc import Iterator, Mapping
 
 from simian_army.core.util.errors import LedgerError

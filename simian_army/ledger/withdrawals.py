@@ -1,7 +1,5 @@
 """Decide whether a request was withdrawn, or a fault rejected, in time. The order of the rows settles a race."""
 
-from __future__ import annotations
-
 from simian_army.core.events.event import AuditEvent
 from simian_army.core.events.payloads.base import EventData
 from simian_army.core.events.payloads.faults import IntentData

@@ -3,8 +3,6 @@
 Opt-ins, opt-outs and spared days are not checked here, because the guards deny a fault for a mistake in those.
 """
 
-from __future__ import annotations
-
 from collections.abc import Collection, Iterator, Sequence
 from contextlib import suppress
 from functools import partial

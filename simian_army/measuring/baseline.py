@@ -1,7 +1,5 @@
 """Measure a route before a fault, to learn its usual response times and whether it works."""
 
-from __future__ import annotations
-
 from collections.abc import Sequence
 from http import HTTPStatus
 

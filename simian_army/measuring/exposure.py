@@ -1,7 +1,5 @@
 """Compare the requests to a route during a fault with those before and after it."""
 
-from __future__ import annotations
-
 from collections import Counter, defaultdict
 from collections.abc import Iterable, Sequence
 from math import ceil

@@ -1,7 +1,5 @@
 """Find the outages among a route's requests, which must be ordered by their send times."""
 
-from __future__ import annotations
-
 from bisect import bisect_left, bisect_right
 from collections import defaultdict
 from collections.abc import Sequence

@@ -1,7 +1,5 @@
 """Read what a workload's owner accepts on its routes: how slow a response may be, and how long requests may fail."""
 
-from __future__ import annotations
-
 from datetime import timedelta
 
 from simian_army.core.model.entities import Json

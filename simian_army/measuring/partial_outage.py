@@ -1,7 +1,5 @@
 """Detect a caller's outage while kube-proxy keeps sending a share of its connections to a dead pod."""
 
-from __future__ import annotations
-
 from collections.abc import Sequence
 from math import inf, sqrt
 

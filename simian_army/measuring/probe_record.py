@@ -1,7 +1,5 @@
 """Accumulate one probe's samples, until they are stored in the ledger."""
 
-from __future__ import annotations
-
 from collections.abc import Iterator
 
 from msgspec import Struct, field

@@ -4,8 +4,6 @@ Normally, one request is sent each time the probe is sampled. For a while after 
 sent at a higher rate to catch brief outages.
 """
 
-from __future__ import annotations
-
 import threading
 from collections.abc import Callable, Container, Sequence
 from contextlib import suppress

@@ -4,8 +4,6 @@ The first rule in ``RULES`` that matches decides, unless the route's own rate of
 Nothing here reads a clock or the ledger.
 """
 
-from __future__ import annotations
-
 from bisect import bisect_left
 from collections.abc import Callable, Sequence
 from enum import Enum, auto

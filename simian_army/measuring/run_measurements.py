@@ -6,8 +6,6 @@ A fault that violates the steady state counts as failed even if its workloads re
 therefore not written to the ledger until all measurements are complete.
 """
 
-from __future__ import annotations
-
 import dataclasses
 import math
 import threading

@@ -1,7 +1,5 @@
 """Record the probe results of one run or game day step, and determine whether the steady state held."""
 
-from __future__ import annotations
-
 import threading
 from collections import defaultdict
 from collections.abc import Callable, Iterable, Sequence

@@ -1,7 +1,5 @@
 """Time the requests that a delay slows down, because their times show why a caller failed."""
 
-from __future__ import annotations
-
 import threading
 from collections.abc import Callable, Sequence
 from concurrent.futures import wait

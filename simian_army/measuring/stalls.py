@@ -1,7 +1,5 @@
 """Measure for how long this process could not run, for example because of a CPU limit or a frozen container."""
 
-from __future__ import annotations
-
 import threading
 from collections.abc import Callable
 from contextlib import suppress

@@ -1,7 +1,5 @@
 """Rebuild a fault's timeline from its events in the ledger, which another process may have written."""
 
-from __future__ import annotations
-
 from collections.abc import Iterable, Iterator
 from typing import cast, get_args
 

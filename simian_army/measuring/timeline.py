@@ -1,7 +1,5 @@
 """When a fault was requested, took effect and was reverted, which decides what a failed request means."""
 
-from __future__ import annotations
-
 from collections.abc import Sequence
 from math import inf
 from typing import Literal

@@ -4,8 +4,6 @@ A baseline of twenty requests often misses errors that hit a tenth of them, so t
 the route's other requests, by a test that allows for how few those are.
 """
 
-from __future__ import annotations
-
 from collections.abc import Iterator, Sequence
 from math import exp, lgamma
 

@@ -1,7 +1,5 @@
 """Count how many of a fleet's workloads have been tested, so that coverage can be exported as Prometheus metrics."""
 
-from __future__ import annotations
-
 from collections import Counter
 from collections.abc import Mapping
 

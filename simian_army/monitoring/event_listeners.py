@@ -1,7 +1,5 @@
 """Dispatch each event once to its listeners (log, metrics, notifications), isolating them from each other's errors."""
 
-from __future__ import annotations
-
 import threading
 from collections import OrderedDict
 from collections.abc import Sequence

@@ -3,8 +3,6 @@
 The counts are exported as Prometheus metrics.
 """
 
-from __future__ import annotations
-
 import threading
 from collections import Counter
 from typing import NamedTuple

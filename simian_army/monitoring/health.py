@@ -1,7 +1,5 @@
 """Report process health through the agent's HTTP endpoints or, without an HTTP server, through a heartbeat file."""
 
-from __future__ import annotations
-
 import json
 import logging
 from collections.abc import Callable, Mapping, Sequence

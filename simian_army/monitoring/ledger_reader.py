@@ -1,7 +1,5 @@
 """Poll the ledger every two seconds in the background, so that metrics and health checks never block on it."""
 
-from __future__ import annotations
-
 import math
 import threading
 from collections.abc import Callable, Sequence

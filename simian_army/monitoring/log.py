@@ -1,7 +1,5 @@
 """Write the log: as lines for people on a terminal, and as JSON lines otherwise."""
 
-from __future__ import annotations
-
 import logging
 import os
 import sys

@@ -1,7 +1,5 @@
 """The agent's Prometheus metrics, which are documented in ``docs/reference/metrics-and-events.md``."""
 
-from __future__ import annotations
-
 import threading
 from collections import Counter as Count
 from collections.abc import Callable, Iterable, Iterator, Mapping, Sequence

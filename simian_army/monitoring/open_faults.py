@@ -8,8 +8,6 @@ Events update the counts immediately. The counts are also reloaded from the ledg
 include faults injected by other processes.
 """
 
-from __future__ import annotations
-
 import threading
 from collections import Counter
 from collections.abc import Iterable, Mapping, Sequence

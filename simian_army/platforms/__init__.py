@@ -3,8 +3,6 @@
 Start with ``platform.py`` in each package. Modules with the same name have the same role on every platform.
 """
 
-from __future__ import annotations
-
 from functools import cache
 from importlib.metadata import PackageNotFoundError, version
 

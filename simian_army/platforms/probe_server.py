@@ -1,7 +1,5 @@
 """An HTTP client for a configured monitoring server or hook. Its error messages never reveal credentials."""
 
-from __future__ import annotations
-
 import json
 from base64 import b64encode
 from collections.abc import Callable, Mapping, Sequence

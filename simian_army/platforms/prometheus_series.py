@@ -1,7 +1,5 @@
 """Run a Prometheus query that returns several samples for each series."""
 
-from __future__ import annotations
-
 from array import array
 from collections.abc import Iterator, Mapping, Sequence
 from typing import Any

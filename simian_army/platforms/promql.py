@@ -1,7 +1,5 @@
 """Parse and send PromQL queries, safely replacing placeholders such as ``$namespace`` with a target's values."""
 
-from __future__ import annotations
-
 import re
 from collections.abc import Mapping, Sequence
 from typing import TYPE_CHECKING

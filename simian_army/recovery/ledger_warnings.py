@@ -1,7 +1,5 @@
 """Write recovery warnings to the ledger. Each is written only once, even if every scan finds the same problem."""
 
-from __future__ import annotations
-
 import hashlib
 from contextlib import suppress
 from datetime import timedelta

@@ -4,8 +4,6 @@ A mark is a signed record, such as an annotation or tag, that an active fault le
 signature is invalid, the scan writes a warning and does not revert that fault.
 """
 
-from __future__ import annotations
-
 from collections.abc import Collection, Iterable, Mapping, Sequence
 from contextlib import suppress
 

@@ -12,8 +12,6 @@ A fault that is being injected can look like an orphan, and one that is being re
 these races, the ledger is read both before and after each scan. Any fault with new events is left for the next scan.
 """
 
-from __future__ import annotations
-
 from collections.abc import Iterable
 from contextlib import suppress
 from enum import StrEnum

@@ -1,7 +1,5 @@
 """Use the watchdog's records to find and revert abandoned faults. Delete the records of faults that have ended."""
 
-from __future__ import annotations
-
 from collections.abc import Collection, Sequence
 from contextlib import suppress
 from datetime import datetime

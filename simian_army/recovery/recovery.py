@@ -4,8 +4,6 @@ Start here to understand recovery. A scan begins with the faults that are active
 only from a watchdog record (`record_scan.py`) or from a mark on the target (`mark_scan.py`).
 """
 
-from __future__ import annotations
-
 import threading
 from collections.abc import Sequence
 from contextlib import suppress

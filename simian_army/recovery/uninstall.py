@@ -1,7 +1,5 @@
 """Uninstall a fleet (`simian leave`): halt it, revert its faults, stop its Deployments and delete its objects."""
 
-from __future__ import annotations
-
 from collections.abc import Callable, Sequence
 from functools import partial
 from typing import TYPE_CHECKING

@@ -7,8 +7,6 @@ signed, and are verified with the fleet's key.
 shares little code with the rest of the recovery package, because it must work even when that code fails.
 """
 
-from __future__ import annotations
-
 import json
 import threading
 from collections.abc import Callable, Iterator, Mapping

@@ -3,8 +3,6 @@
 The charts contain no text, so they can be stretched to any width. Each has an accessible label that describes it.
 """
 
-from __future__ import annotations
-
 from bisect import bisect_right
 from collections.abc import Iterable, Iterator, Sequence
 from itertools import pairwise

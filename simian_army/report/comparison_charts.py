@@ -1,7 +1,5 @@
 """Draw charts that compare metrics between releases, or between affected and unaffected pods or instances."""
 
-from __future__ import annotations
-
 from collections.abc import Iterable, Iterator, Sequence
 from math import log10
 from xml.etree.ElementTree import Element

@@ -1,7 +1,5 @@
 """Report the comparison of two releases as HTML or JSON, starting with the verdict and the worst metrics."""
 
-from __future__ import annotations
-
 import json
 import math
 from collections import Counter

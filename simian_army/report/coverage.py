@@ -1,7 +1,5 @@
 """The text of a coverage table, shared by the terminal output, the Markdown and HTML reports, and the console."""
 
-from __future__ import annotations
-
 from collections import defaultdict
 from collections.abc import Iterator, Mapping, Sequence
 

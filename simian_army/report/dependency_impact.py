@@ -1,7 +1,5 @@
 """The text that says what breaks if a dependency fails, shared by the terminal and the console."""
 
-from __future__ import annotations
-
 from collections import Counter
 from collections.abc import Iterator, Mapping, Sequence
 from datetime import datetime

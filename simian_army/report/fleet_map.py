@@ -1,7 +1,5 @@
 """Lay out the map of a fleet for the console and the reports: a square for each workload, grouped by owner."""
 
-from __future__ import annotations
-
 from collections import Counter
 from collections.abc import Collection
 

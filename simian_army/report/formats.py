@@ -1,7 +1,5 @@
 """Render a report in any supported format."""
 
-from __future__ import annotations
-
 from enum import StrEnum
 from pathlib import Path
 from types import ModuleType

@@ -1,7 +1,5 @@
 """Write a report as JUnit XML for CI systems, with a suite for each run and a test case for each check."""
 
-from __future__ import annotations
-
 from collections import Counter, defaultdict
 from collections.abc import Iterable, Iterator, Sequence
 from datetime import UTC, datetime

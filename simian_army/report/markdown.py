@@ -1,7 +1,5 @@
 """Write a report as Markdown, for a pull request comment, a wiki or a CI job summary."""
 
-from __future__ import annotations
-
 import re
 from collections.abc import Iterable, Iterator, Sequence
 from datetime import datetime

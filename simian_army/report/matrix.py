@@ -1,7 +1,5 @@
 """Lay out the coverage matrix of the console and the reports: a line per workload, and a cell per fault."""
 
-from __future__ import annotations
-
 from collections import Counter
 from collections.abc import Sequence
 

@@ -4,8 +4,6 @@
 ``markdown.py``, ``web_page.py`` and ``junit.py`` render them.
 """
 
-from __future__ import annotations
-
 from collections.abc import Iterable, Mapping, Sequence
 from datetime import date, datetime
 from typing import Literal

@@ -1,7 +1,5 @@
 """Read what a period's report shows besides faults and tests: conformity findings and game days."""
 
-from __future__ import annotations
-
 from collections.abc import Iterator, Mapping
 from datetime import datetime
 

@@ -3,8 +3,6 @@
 For each workload, the report shows its test results, what was done about each failure, and whether it was retested.
 """
 
-from __future__ import annotations
-
 from collections import Counter, defaultdict
 from collections.abc import Callable, Collection, Container, Iterator, Mapping, Sequence
 from datetime import date, datetime, timedelta

@@ -3,8 +3,6 @@
 Reports use them to list the remedies that are still open, and the causes and failures that keep recurring.
 """
 
-from __future__ import annotations
-
 import unicodedata
 from collections import defaultdict
 from collections.abc import Iterable, Iterator, Mapping, Sequence

@@ -1,7 +1,5 @@
 """Draw a run's charts: its failed requests, its response times, and the timeline of each pod that changed."""
 
-from __future__ import annotations
-
 from collections import Counter
 from collections.abc import Sequence
 from xml.etree.ElementTree import Element

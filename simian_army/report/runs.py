@@ -1,7 +1,5 @@
 """Read a run's plan, events and result from the ledger."""
 
-from __future__ import annotations
-
 from collections.abc import Iterable, Iterator, Mapping, Sequence
 from contextlib import suppress
 from datetime import timedelta

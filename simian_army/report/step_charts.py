@@ -1,7 +1,5 @@
 """Draw a game day's timeline, showing its steps, their faults, the pauses between steps and the probe results."""
 
-from __future__ import annotations
-
 from collections.abc import Iterator
 from datetime import datetime
 from itertools import pairwise

@@ -1,7 +1,5 @@
 """Render the Jinja templates in ``templates/``, escaping all values. Other packages can extend these templates."""
 
-from __future__ import annotations
-
 import hashlib
 from base64 import b64encode
 from collections.abc import Mapping

@@ -1,7 +1,5 @@
 """Write a report as a self-contained HTML page without scripts. This module chooses which charts to show."""
 
-from __future__ import annotations
-
 from collections.abc import Mapping, Sequence
 
 from markupsafe import Markup

@@ -3,8 +3,6 @@
 This module also provides ``element``, which builds SVG and XML elements whose text is always escaped.
 """
 
-from __future__ import annotations
-
 from collections import Counter
 from collections.abc import Iterable, Iterator, Mapping, Sequence
 from datetime import datetime, timedelta

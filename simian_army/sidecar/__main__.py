@@ -1,7 +1,5 @@
 """Run the controller of a proxy pod: ``python -m simian_army.sidecar``."""
 
-from __future__ import annotations
-
 import signal
 import threading
 

@@ -4,8 +4,6 @@ PID 1 ignores a SIGKILL from its own namespace, but not the one that the kernel 
 of the same user and group may lower that limit without any capability.
 """
 
-from __future__ import annotations
-
 import os
 import re
 import resource

@@ -1,7 +1,5 @@
 """Print the output of `simian run` in a terminal: one line for each run's result, and one for each change."""
 
-from __future__ import annotations
-
 import io
 import sys
 import threading

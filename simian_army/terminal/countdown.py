@@ -1,7 +1,5 @@
 """Show how much longer a command will wait, and what it will do next."""
 
-from __future__ import annotations
-
 from collections.abc import Callable
 from datetime import datetime, timedelta, tzinfo
 from math import ceil

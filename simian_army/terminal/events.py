@@ -1,7 +1,5 @@
 """Print events, denials and findings for people: what happened to each target, why, and what to do next."""
 
-from __future__ import annotations
-
 from collections.abc import Iterable, Sequence
 from typing import TYPE_CHECKING
 

@@ -4,8 +4,6 @@ A workload that fails a test is excluded from faults until the failure is analys
 failed CI job could therefore pass, simply because the failing workload is skipped.
 """
 
-from __future__ import annotations
-
 from collections.abc import Callable, Iterable, Sequence
 from enum import StrEnum
 from typing import Annotated

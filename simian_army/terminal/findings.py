@@ -1,7 +1,5 @@
 """Summarise conformity findings by rule, for ``simian conform`` and for the run of a conformity monkey."""
 
-from __future__ import annotations
-
 from collections import Counter, defaultdict
 from collections.abc import Mapping, Sequence
 from typing import TYPE_CHECKING

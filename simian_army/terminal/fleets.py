@@ -3,8 +3,6 @@
 Each fleet gets a thread, so a fleet that fails or hangs does not delay the others.
 """
 
-from __future__ import annotations
-
 import glob
 import os
 import shlex

@@ -1,7 +1,5 @@
 """Remove from an event's data the values that only administrators may read."""
 
-from __future__ import annotations
-
 from collections.abc import Mapping
 
 from simian_army.core.model.entities import Json

@@ -1,7 +1,5 @@
 """Detect whether a person can type commands into this process."""
 
-from __future__ import annotations
-
 import os
 import sys
 from contextlib import suppress

@@ -1,7 +1,5 @@
 """Print the needs of a refused `simian inject`, and the command to rerun."""
 
-from __future__ import annotations
-
 from collections.abc import Sequence
 
 from simian_army.core.model.unmet_needs import Need

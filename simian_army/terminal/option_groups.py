@@ -1,7 +1,5 @@
 """Declare a command's options in classes, which ``--help`` shows as sections. Typer has sections only with Rich."""
 
-from __future__ import annotations
-
 from collections.abc import Callable, Iterable
 from inspect import Parameter, Signature, signature
 from typing import Any, get_type_hints
@@ -11,7 +9,7 @@ def with_option_groups[Function: Callable[..., object]](groups: Iterable[type]) 
     """Make each annotated attribute of the ``groups`` an option, which the function receives by keyword."""
 
     def decorate(function: Function) -> Function:
-        *parameters, _keywords = signature(function, eval_str=True).parameters.values()
+        *parameters, _keywords = signature(function).parameters.values()
         headings = {}
         for group in groups:
             for name, annotation in get_type_hints(group, include_extras=True).items():

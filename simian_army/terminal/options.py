@@ -1,7 +1,5 @@
 """Options that several commands share, each with its help text, and functions that read their values."""
 
-from __future__ import annotations
-
 from collections.abc import Callable, Iterable, Sequence
 from contextlib import suppress
 from datetime import UTC, datetime, timedelta, timezone, tzinfo

@@ -1,7 +1,5 @@
 """Terminal output for all commands: wrapped lines, tables, pasteable commands and JSON."""
 
-from __future__ import annotations
-
 import json
 import os
 import re

@@ -1,7 +1,5 @@
 """Print the description of a run that awaits approval."""
 
-from __future__ import annotations
-
 from simian_army.results.runs.pending_runs import PendingRun
 from simian_army.terminal import output
 

@@ -1,7 +1,5 @@
 """Choose between the user's configuration and the generated one, for the commands that accept ``--context``."""
 
-from __future__ import annotations
-
 import os
 import re
 import shlex

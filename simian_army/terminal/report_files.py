@@ -1,7 +1,5 @@
 """Save the files that ``--report`` names."""
 
-from __future__ import annotations
-
 import json
 from collections.abc import Callable, Sequence
 from pathlib import Path

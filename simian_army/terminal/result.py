@@ -1,7 +1,5 @@
 """Print the result of a run or game day, and its steady-state measurements."""
 
-from __future__ import annotations
-
 from collections.abc import Mapping, Sequence
 from datetime import timedelta
 from typing import Any

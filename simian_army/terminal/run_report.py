@@ -1,7 +1,5 @@
 """Print the report of a run, a game day or a period for a person at a terminal."""
 
-from __future__ import annotations
-
 from collections.abc import Sequence
 
 from simian_army.core.util.times import TimeForm, format_time, zone_name

@@ -1,7 +1,5 @@
 """Print what a run of `simian once` or `simian inject` did. Long lists become counts, unless ``verbose`` is set."""
 
-from __future__ import annotations
-
 from collections.abc import Iterable, Sequence
 from typing import TYPE_CHECKING, NamedTuple
 

@@ -1,7 +1,5 @@
 """Describe the conditions that block new faults: halts, and failed runs that have not been analysed."""
 
-from __future__ import annotations
-
 from collections.abc import Iterator, Sequence
 from typing import Any
 

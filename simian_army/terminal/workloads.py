@@ -1,7 +1,5 @@
 """Print the parts of a workload's view. An operator's `simian why` and an owner's use the same ones."""
 
-from __future__ import annotations
-
 from collections.abc import Iterable
 from datetime import datetime
 

@@ -1,7 +1,5 @@
 """An AWS test environment for the conformance suite, backed by moto. Each target is a newly created resource."""
 
-from __future__ import annotations
-
 from collections.abc import Collection, Iterator, Mapping, Sequence
 from contextlib import contextmanager
 from dataclasses import replace

@@ -1,7 +1,5 @@
 """Generate a pytest or unittest class that checks a fault kind against the ``FaultKind`` contract."""
 
-from __future__ import annotations
-
 import unittest
 from collections.abc import Callable, Mapping, Sequence
 from dataclasses import dataclass

@@ -1,7 +1,5 @@
 """Compare snapshots of a test platform field by field, and report what a revert failed to restore."""
 
-from __future__ import annotations
-
 import json
 from collections.abc import Mapping
 from typing import Any

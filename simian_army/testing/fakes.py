@@ -1,7 +1,5 @@
 """Fakes for tests that need no server: a manually advanced clock, and a Kubernetes client that holds one object."""
 
-from __future__ import annotations
-
 import copy
 import threading
 from collections.abc import Callable, Sequence

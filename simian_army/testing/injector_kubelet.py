@@ -1,7 +1,5 @@
 """Simulate the injector program in an embedded cluster, which runs no containers."""
 
-from __future__ import annotations
-
 from collections.abc import Mapping
 from ipaddress import ip_address
 from typing import Any

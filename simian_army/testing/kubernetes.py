@@ -1,7 +1,5 @@
 """A Kubernetes test environment for the conformance suite. Each target is a new object in an embedded API server."""
 
-from __future__ import annotations
-
 from collections.abc import Collection, Iterator, Mapping, Sequence
 from contextlib import closing, contextmanager
 from typing import Any

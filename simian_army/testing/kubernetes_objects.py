@@ -1,7 +1,5 @@
 """Manifests for ``KubernetesWorld``: the cluster's base objects, and a sample of each target kind."""
 
-from __future__ import annotations
-
 from collections.abc import Callable, Mapping
 from typing import Any
 

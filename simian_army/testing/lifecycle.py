@@ -1,7 +1,5 @@
 """Drive a fault through its lifecycle as the agent does: prepare, record, inject, observe and revert."""
 
-from __future__ import annotations
-
 import json
 import threading
 from collections.abc import Callable, Sequence

@@ -1,7 +1,5 @@
 """Make a chosen platform call fail, to simulate a process crash, a lost response or an unreachable server."""
 
-from __future__ import annotations
-
 from collections.abc import Callable
 from dataclasses import dataclass, field
 from enum import StrEnum

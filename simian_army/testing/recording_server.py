@@ -4,8 +4,6 @@ It records which permissions are used and which writes succeed, and it runs the 
 time.
 """
 
-from __future__ import annotations
-
 import threading
 from collections.abc import Sequence
 from contextlib import suppress

@@ -1,7 +1,5 @@
 """A toxiproxy test environment for the conformance suite. Each target is a new proxy on an embedded server."""
 
-from __future__ import annotations
-
 import json
 import urllib.request
 from collections.abc import Collection, Iterator, Sequence

@@ -1,7 +1,5 @@
 """The ``World`` protocol: the interface that a test platform must implement for the conformance suite."""
 
-from __future__ import annotations
-
 from collections.abc import Callable, Collection, Sequence
 from contextlib import AbstractContextManager
 from datetime import timedelta

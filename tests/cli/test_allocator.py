@@ -1,7 +1,5 @@
 """How the agent tunes malloc. Each case needs a new process, because the settings cannot be undone."""
 
-from __future__ import annotations
-
 import os
 import platform
 import re

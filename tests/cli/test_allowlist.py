@@ -1,7 +1,5 @@
 """Every command and parameter is either on the operators' allowlist, or deliberately left to administrators."""
 
-from __future__ import annotations
-
 import pytest
 import typer
 

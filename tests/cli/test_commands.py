@@ -1,7 +1,5 @@
 """Command lookup and help. A mistyped command never leads to a suggestion that injects faults."""
 
-from __future__ import annotations
-
 from pathlib import Path
 
 import pytest

@@ -1,7 +1,5 @@
 """``simian init --key-secret``, with which the chart's watchdog generates the fleet key."""
 
-from __future__ import annotations
-
 from base64 import b64decode
 from collections.abc import Iterator
 

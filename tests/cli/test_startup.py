@@ -1,7 +1,5 @@
 """Large libraries are loaded only when they are needed. `benchmarks/startup.py` measures the start-up time."""
 
-from __future__ import annotations
-
 import subprocess
 import sys
 

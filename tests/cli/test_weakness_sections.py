@@ -1,7 +1,5 @@
 """The output of ``simian test`` points to each weakness's section of the manual."""
 
-from __future__ import annotations
-
 from datetime import date
 from pathlib import Path
 

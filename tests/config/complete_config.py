@@ -1,7 +1,5 @@
 """A configuration that sets every key, and helpers that report the errors when one value is replaced."""
 
-from __future__ import annotations
-
 import json
 import re
 from collections.abc import Iterator, Mapping

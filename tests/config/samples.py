@@ -1,7 +1,5 @@
 """Small configurations that tests start from."""
 
-from __future__ import annotations
-
 from datetime import timedelta
 from functools import partial
 from pathlib import Path

@@ -1,7 +1,5 @@
 """A running agent reloads a changed configuration, rejects an invalid one, and reports which one is active."""
 
-from __future__ import annotations
-
 from datetime import UTC
 from functools import partial
 from pathlib import Path

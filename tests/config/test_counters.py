@@ -1,7 +1,5 @@
 """The `counters` section names a Prometheus server, and a preset or selectors for requests."""
 
-from __future__ import annotations
-
 import json
 import re
 from pathlib import Path

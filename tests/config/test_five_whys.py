@@ -1,7 +1,5 @@
 """An analysis file has one to five causes, each with a remedy and an owner."""
 
-from __future__ import annotations
-
 from pathlib import Path
 
 import pytest

@@ -1,7 +1,5 @@
 """Parsing game day files. Each error has a line number and a suggested fix."""
 
-from __future__ import annotations
-
 from datetime import timedelta
 from pathlib import Path
 

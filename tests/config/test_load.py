@@ -1,7 +1,5 @@
 """Loading configuration files however they were saved, and reporting each error with its line number."""
 
-from __future__ import annotations
-
 from functools import wraps
 from pathlib import Path
 from typing import Any

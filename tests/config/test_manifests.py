@@ -1,7 +1,5 @@
 """Manifests are parsed as kubectl parses them, and each field keeps its line number."""
 
-from __future__ import annotations
-
 from pathlib import Path
 from typing import Any
 

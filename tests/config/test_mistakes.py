@@ -1,7 +1,5 @@
 """Every error in simian.yaml is reported with its key, a clear message and a suggested fix."""
 
-from __future__ import annotations
-
 import json
 import re
 from pathlib import Path

@@ -1,7 +1,5 @@
 """Patterns for Kubernetes names are globs. A regular expression would exclude nothing, so it is refused."""
 
-from __future__ import annotations
-
 from pathlib import Path
 
 import pytest

@@ -1,7 +1,5 @@
 """``simian check`` warns about valid but suspicious settings, with their line numbers, and does not fail."""
 
-from __future__ import annotations
-
 import json
 import re
 from datetime import UTC, datetime

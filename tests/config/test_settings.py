@@ -1,7 +1,5 @@
 """The meaning and default value of the keys in simian.yaml."""
 
-from __future__ import annotations
-
 import json
 from datetime import UTC, date, datetime, timedelta
 from pathlib import Path

@@ -1,7 +1,5 @@
 """Fixtures for the console's tests: the embedded shop, a console for it, and Chromium."""
 
-from __future__ import annotations
-
 from collections.abc import Iterator
 
 import pytest

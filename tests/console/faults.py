@@ -1,7 +1,5 @@
 """Faults and halts for the console to show."""
 
-from __future__ import annotations
-
 from datetime import timedelta
 
 from simian_army.app.build import App

@@ -1,7 +1,5 @@
 """Game day files for the shop, and a user who presses the buttons on the console's *Game day* page."""
 
-from __future__ import annotations
-
 from collections.abc import Iterator
 from contextlib import contextmanager
 from pathlib import Path

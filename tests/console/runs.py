@@ -1,7 +1,5 @@
 """Helpers for the tests that start runs from the console."""
 
-from __future__ import annotations
-
 import pytest
 
 from simian_army.app.context import open_context, read_config

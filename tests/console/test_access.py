@@ -1,7 +1,5 @@
 """The console's access control and its handling of user names. Each test starts its own console."""
 
-from __future__ import annotations
-
 import pytest
 
 from simian_army.app.actors import ANONYMOUS

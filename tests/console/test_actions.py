@@ -1,7 +1,5 @@
 """Repeated actions change nothing, and each action reports what has really happened."""
 
-from __future__ import annotations
-
 from dataclasses import replace
 from functools import partial
 

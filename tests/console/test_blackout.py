@@ -1,7 +1,5 @@
 """The current blackout, in the console and in ``simian status``."""
 
-from __future__ import annotations
-
 import json
 from datetime import date, timedelta
 

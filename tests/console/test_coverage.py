@@ -1,7 +1,5 @@
 """The map on the console's home page, the coverage matrix, and the workload page."""
 
-from __future__ import annotations
-
 import re
 
 import pytest

@@ -1,7 +1,5 @@
 """The console's page for a dependency, and the self-reported results on its other pages."""
 
-from __future__ import annotations
-
 import pytest
 
 from tests.chromium import DESKTOP, PHONE, barriers

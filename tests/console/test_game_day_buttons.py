@@ -1,7 +1,5 @@
 """Starting and controlling a game day from the console. Only pause and stop work without `console.start`."""
 
-from __future__ import annotations
-
 from collections.abc import Iterator
 from contextlib import contextmanager, nullcontext
 from pathlib import Path

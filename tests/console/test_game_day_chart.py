@@ -1,7 +1,5 @@
 """The *Game day* page plots steps and probes from the ledger on one time axis, and has a text alternative."""
 
-from __future__ import annotations
-
 import html
 import re
 from collections.abc import Iterator

@@ -1,7 +1,5 @@
 """An operator injects one fault from a workload's page, and retests a failure there."""
 
-from __future__ import annotations
-
 import html
 import re
 from dataclasses import replace

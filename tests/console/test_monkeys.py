@@ -1,7 +1,5 @@
 """An operator runs a monkey from the console."""
 
-from __future__ import annotations
-
 from http import HTTPStatus
 
 import pytest

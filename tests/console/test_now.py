@@ -1,7 +1,5 @@
 """The console's *Now* page and its buttons."""
 
-from __future__ import annotations
-
 import re
 import threading
 from contextlib import nullcontext

@@ -1,7 +1,5 @@
 """How `simian console` and the console in `simian run` start as processes, and stop on a signal."""
 
-from __future__ import annotations
-
 import gc
 import os
 import re

@@ -1,7 +1,5 @@
 """The console in a real Chromium. The other site in these tests is a server that the test starts."""
 
-from __future__ import annotations
-
 import re
 import threading
 from typing import Literal

@@ -1,7 +1,5 @@
 """The fleet's map, the coverage matrix and a workload's page in a real Chromium."""
 
-from __future__ import annotations
-
 from pathlib import Path
 
 import pytest

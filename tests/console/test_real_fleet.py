@@ -1,7 +1,5 @@
 """The console in a real Chromium, with a running agent and 200 workloads. One test builds that fleet, for speed."""
 
-from __future__ import annotations
-
 from datetime import timedelta
 from pathlib import Path
 

@@ -1,7 +1,5 @@
 """Two users run a game day, each in a separate Chromium browser."""
 
-from __future__ import annotations
-
 import pytest
 from playwright.sync_api import Locator, Page, expect
 

@@ -1,7 +1,5 @@
 """From a fault by hand to the retest that closes its failure, in a real Chromium."""
 
-from __future__ import annotations
-
 import pytest
 from playwright.sync_api import Locator, expect
 

@@ -1,7 +1,5 @@
 """The console's *Was it us?* page."""
 
-from __future__ import annotations
-
 import re
 from datetime import UTC, datetime, timedelta
 from zoneinfo import ZoneInfo

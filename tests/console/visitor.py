@@ -1,7 +1,5 @@
 """An HTTP client that sends the same requests to a test's console as a browser does."""
 
-from __future__ import annotations
-
 import html
 import re
 from collections.abc import Callable, Iterator, Mapping

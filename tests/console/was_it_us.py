@@ -1,7 +1,5 @@
 """Query the console's *Was it us?* page."""
 
-from __future__ import annotations
-
 from tests.console.visitor import Visitor
 
 

@@ -1,7 +1,5 @@
 """The annotation that identifies an active fault as a test, and explains how to stop it."""
 
-from __future__ import annotations
-
 from datetime import UTC, datetime, timedelta
 from zoneinfo import ZoneInfo
 

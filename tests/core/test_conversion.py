@@ -1,7 +1,5 @@
 """Threads can convert to a type that none of them has used before."""
 
-from __future__ import annotations
-
 import subprocess
 import sys
 import threading

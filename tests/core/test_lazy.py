@@ -1,7 +1,5 @@
 """Lazy values are computed only once, on first access."""
 
-from __future__ import annotations
-
 from typing import Any, cast
 
 import pytest

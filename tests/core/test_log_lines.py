@@ -1,7 +1,5 @@
 """Untrusted text cannot start a new log line, or inject a command into a CI runner."""
 
-from __future__ import annotations
-
 import json
 from io import StringIO
 

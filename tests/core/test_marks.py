@@ -1,7 +1,5 @@
 """Marks are signed, so they cannot be altered, copied to another target, or forged without the key."""
 
-from __future__ import annotations
-
 import json
 from dataclasses import replace
 from datetime import UTC, datetime, timedelta, timezone

@@ -1,7 +1,5 @@
 """LabelSelector objects match as the Kubernetes documentation describes. tests/config/parsers covers selector strings."""
 
-from __future__ import annotations
-
 from typing import Any
 
 import pytest

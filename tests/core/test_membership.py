@@ -1,7 +1,5 @@
 """A cloud group's recovery is measured against its size and members before the fault."""
 
-from __future__ import annotations
-
 import pytest
 
 from simian_army.core.model.entities import Fault, Target

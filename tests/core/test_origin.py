@@ -1,7 +1,5 @@
 """A successful revert counts only in the cluster where the fault was injected."""
 
-from __future__ import annotations
-
 from dataclasses import dataclass, replace
 
 import pytest

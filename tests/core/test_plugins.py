@@ -1,7 +1,5 @@
 """Plug-ins are discovered through entry points, and an unusable one is reported with the reason."""
 
-from __future__ import annotations
-
 import sys
 from importlib.metadata import EntryPoint, EntryPoints
 from pathlib import Path

@@ -1,7 +1,5 @@
 """Text from tenants always stays a single shell word in a suggested command."""
 
-from __future__ import annotations
-
 import ast
 import re
 from collections.abc import Callable, Iterator

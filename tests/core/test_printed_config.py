@@ -1,7 +1,5 @@
 """A command that is printed on a terminal names its configuration only if it has to."""
 
-from __future__ import annotations
-
 from collections.abc import Iterator
 from pathlib import Path
 

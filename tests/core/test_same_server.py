@@ -1,7 +1,5 @@
 """Two URLs refer to the same server if their normalised scheme, host, port and path are equal."""
 
-from __future__ import annotations
-
 import pytest
 
 from simian_army.core.util.text import is_same_server

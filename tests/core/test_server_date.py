@@ -1,7 +1,5 @@
 """Estimating a server's clock from the Date header of its response."""
 
-from __future__ import annotations
-
 from datetime import timedelta
 
 from simian_army.core.model.server_clock import FRESH, ServerDate, carried_forward, is_fresh, read_clocks, server_date

@@ -1,7 +1,5 @@
 """Ctrl-C sets an event, regardless of what the main thread is doing."""
 
-from __future__ import annotations
-
 import subprocess
 import sys
 

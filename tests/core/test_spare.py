@@ -1,7 +1,5 @@
 """The command that exempts an object from faults for one day, and the annotation that it writes."""
 
-from __future__ import annotations
-
 from dataclasses import replace
 from datetime import date
 

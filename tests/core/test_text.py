@@ -1,7 +1,5 @@
 """Formatting durations, and quoting text from tenants so that it cannot be mistaken for our own output."""
 
-from __future__ import annotations
-
 from collections.abc import Callable
 from datetime import timedelta
 from zoneinfo import ZoneInfo

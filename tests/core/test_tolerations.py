@@ -1,7 +1,5 @@
 """Tolerations decide how long a pod may stay on a tainted node, as in the Kubernetes scheduler and taint manager."""
 
-from __future__ import annotations
-
 from typing import Any
 
 import pytest

@@ -1,7 +1,5 @@
 """A real Traefik's counters give the errors that its clients saw. The proxy `a` restarts at about 2,260 s."""
 
-from __future__ import annotations
-
 from pathlib import Path
 
 from simian_army.core.evidence.real_work import UserRequests

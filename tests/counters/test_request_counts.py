@@ -1,7 +1,5 @@
 """Raw samples become the counts of a fault's window and its baseline, or a gap that says what is missing."""
 
-from __future__ import annotations
-
 import math
 from collections.abc import Callable, Sequence
 

@@ -1,7 +1,5 @@
 """A real Prometheus evaluates each preset's selectors on series that have the labels of its proxy."""
 
-from __future__ import annotations
-
 from collections.abc import Iterator
 
 import pytest

@@ -1,7 +1,5 @@
 """The fleet whose processes the crash tests kill."""
 
-from __future__ import annotations
-
 import os
 from collections.abc import Iterator
 from contextlib import nullcontext

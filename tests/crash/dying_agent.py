@@ -1,7 +1,5 @@
 """An agent in a separate process, which is killed at a chosen step of its first fault."""
 
-from __future__ import annotations
-
 import functools
 import multiprocessing
 import os

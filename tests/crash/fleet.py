@@ -1,7 +1,5 @@
 """A fleet in a directory, with a ledger, watchdog records and a monkey for one fault kind."""
 
-from __future__ import annotations
-
 import json
 import threading
 from collections.abc import Iterator

@@ -1,7 +1,5 @@
 """Recover from a crash, as the next agent does."""
 
-from __future__ import annotations
-
 from simian_army.app.build import App
 from simian_army.core.events.event import Phase
 from tests.crash.points import Point

@@ -1,7 +1,5 @@
 """The steps at which the crash tests kill an agent, and the fault kinds that they cover."""
 
-from __future__ import annotations
-
 import os
 from collections.abc import Mapping
 from dataclasses import dataclass, field, replace

@@ -1,7 +1,5 @@
 """Imported once by the fork server, so that each agent starts with its modules and the AWS service models loaded."""
 
-from __future__ import annotations
-
 import gc
 from importlib import import_module
 

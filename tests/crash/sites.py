@@ -1,7 +1,5 @@
 """An embedded server for each platform, with opted-in targets for every fault kind."""
 
-from __future__ import annotations
-
 import json
 import os
 from collections.abc import Callable, Iterator

@@ -1,7 +1,5 @@
 """If an agent is killed at any step, its fault is reverted, and an irreversible fault is never repeated."""
 
-from __future__ import annotations
-
 import os
 import signal
 from contextlib import suppress

@@ -1,7 +1,5 @@
 """If `simian inject` is killed, its fault is reverted, whether it or an agent injected the fault."""
 
-from __future__ import annotations
-
 import os
 import signal
 import sys

@@ -1,7 +1,5 @@
 """Follow a page of the manual: read its examples, and run its commands against embedded clusters."""
 
-from __future__ import annotations
-
 import json
 import re
 import subprocess

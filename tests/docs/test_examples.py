@@ -1,7 +1,5 @@
 """The configuration examples in the manual load without changes."""
 
-from __future__ import annotations
-
 import re
 from collections.abc import Iterator
 from pathlib import Path

@@ -1,7 +1,5 @@
 """The `simian inject` command in the migration guide works as written."""
 
-from __future__ import annotations
-
 from pathlib import Path
 
 import pytest

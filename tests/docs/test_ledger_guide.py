@@ -1,7 +1,5 @@
 """The ledger guide's steps work as written, with real databases and a real shell."""
 
-from __future__ import annotations
-
 import os
 import re
 import shutil

@@ -1,7 +1,5 @@
 """The documentation is up to date: links resolve, tables match the code, and examples work."""
 
-from __future__ import annotations
-
 import importlib
 import inspect
 import pkgutil

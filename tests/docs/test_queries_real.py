@@ -1,7 +1,5 @@
 """On a real Prometheus, each query in the manual shows the harm that it is meant for, and none hides missing data."""
 
-from __future__ import annotations
-
 import json
 import math
 import re

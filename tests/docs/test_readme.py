@@ -1,7 +1,5 @@
 """The commands in the README and in docs/getting-started/first-fault.md work as written."""
 
-from __future__ import annotations
-
 import json
 import os
 import re

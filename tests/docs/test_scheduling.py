@@ -1,7 +1,5 @@
 """The blackout examples in docs/guides/schedule.md match their comments, and the stated limits match the code."""
 
-from __future__ import annotations
-
 import re
 from datetime import UTC, datetime
 from pathlib import Path

@@ -1,7 +1,5 @@
 """The README's images are small SVG files that any site can display."""
 
-from __future__ import annotations
-
 from pathlib import Path
 from xml.etree import ElementTree
 

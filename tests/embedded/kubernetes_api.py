@@ -1,7 +1,5 @@
 """An API server client for parity probes, with its own namespace, short paths and responses as plain data."""
 
-from __future__ import annotations
-
 import json
 import urllib.error
 import urllib.request

@@ -1,7 +1,5 @@
 """Helpers for parity tests, which run the same probe against an embedded server and a real one."""
 
-from __future__ import annotations
-
 from collections.abc import Callable
 from dataclasses import dataclass
 from typing import Any

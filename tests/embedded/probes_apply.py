@@ -1,7 +1,5 @@
 """Parity probes for server-side apply."""
 
-from __future__ import annotations
-
 from tests.embedded.kubernetes_api import Answer, ProbedApi
 from tests.embedded.parity import Json, Probes
 from tests.embedded.probes_requests import BAD, CONFLICT, INVALID, MEDIA, MISSING

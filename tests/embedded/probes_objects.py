@@ -1,7 +1,5 @@
 """Parity probes with several requests: pagination, watches, resource versions, dry runs and controllers."""
 
-from __future__ import annotations
-
 import base64
 import json
 from urllib.parse import quote, unquote

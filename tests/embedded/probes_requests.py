@@ -1,7 +1,5 @@
 """Parity probes with a single request: selectors, patches and rejected requests."""
 
-from __future__ import annotations
-
 from functools import partial
 from urllib.parse import quote
 

@@ -1,7 +1,5 @@
 """The embedded AWS account contains a small shop, and records writes but not reads."""
 
-from __future__ import annotations
-
 import logging
 import sys
 import threading

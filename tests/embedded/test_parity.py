@@ -1,7 +1,5 @@
 """The embedded API server responds like a real one, except as listed in simian_army/embedded/README.md."""
 
-from __future__ import annotations
-
 from collections.abc import Iterator
 from concurrent.futures import ThreadPoolExecutor
 from pathlib import Path

@@ -1,7 +1,5 @@
 """Fakes for the engine's tests: a fault kind, a ledger, a watchdog, and a fault holder's dependencies."""
 
-from __future__ import annotations
-
 from collections.abc import Callable
 from dataclasses import dataclass, field
 from datetime import timedelta

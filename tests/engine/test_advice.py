@@ -1,7 +1,5 @@
 """``simian why`` suggests a fix for each denial."""
 
-from __future__ import annotations
-
 from functools import partial
 from typing import Any, cast
 from zoneinfo import ZoneInfo

@@ -1,7 +1,5 @@
 """An opted-in group that has had no fault for ``due_after`` is selected first."""
 
-from __future__ import annotations
-
 from collections.abc import Iterable, Iterator
 from dataclasses import dataclass, field, replace
 from datetime import datetime, timedelta

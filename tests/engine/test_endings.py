@@ -1,7 +1,5 @@
 """The platform can end a held fault by completing it, aborting it, or reporting a violated steady state."""
 
-from __future__ import annotations
-
 from dataclasses import dataclass
 
 import pytest

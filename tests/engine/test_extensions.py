@@ -1,7 +1,5 @@
 """No hook of an extension delays or prevents a revert, and the engine and the guards know no fault by name."""
 
-from __future__ import annotations
-
 import ast
 import threading
 from collections.abc import Iterator

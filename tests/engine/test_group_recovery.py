@@ -1,7 +1,5 @@
 """Each fault has one outcome: ``clean`` if its groups recovered in time, and ``bad`` otherwise."""
 
-from __future__ import annotations
-
 from collections.abc import Callable, Mapping, Sequence
 from dataclasses import dataclass, field
 from datetime import timedelta

@@ -1,7 +1,5 @@
 """A workload's history lists the faults that affected it, with their results."""
 
-from __future__ import annotations
-
 from collections.abc import Iterator
 from dataclasses import replace
 from datetime import datetime, timedelta

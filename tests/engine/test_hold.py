@@ -1,7 +1,5 @@
 """Every held fault is reverted on time despite failures, and its end is recorded."""
 
-from __future__ import annotations
-
 from collections.abc import Callable
 from dataclasses import dataclass, field
 from datetime import timedelta

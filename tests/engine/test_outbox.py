@@ -1,7 +1,5 @@
 """Every event reaches the ledger exactly once and in order, despite ledger, disk and process failures."""
 
-from __future__ import annotations
-
 import threading
 from dataclasses import dataclass, field
 from types import SimpleNamespace

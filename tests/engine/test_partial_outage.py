@@ -1,7 +1,5 @@
 """An unreadable namespace or server does not prevent a monkey from using the others."""
 
-from __future__ import annotations
-
 from collections.abc import Sequence
 from dataclasses import replace
 from datetime import timedelta

@@ -1,7 +1,5 @@
 """Which changes of a pod's status count as a crash, and which faults a crash reverts."""
 
-from __future__ import annotations
-
 import json
 import threading
 from datetime import UTC, datetime, timedelta

@@ -1,7 +1,5 @@
 """Faults that end together are reverted in a batch if their kind supports it, with the same results."""
 
-from __future__ import annotations
-
 from collections import Counter
 from collections.abc import Sequence
 from dataclasses import dataclass, field

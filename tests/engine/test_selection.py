@@ -1,7 +1,5 @@
 """A run selects the requested number of targets, overall or per group, and then checks no more."""
 
-from __future__ import annotations
-
 from collections import Counter
 from collections.abc import Iterator, Sequence
 from datetime import date, datetime, timedelta

@@ -1,7 +1,5 @@
 """Run the Argo CD hook from examples/ without a cluster."""
 
-from __future__ import annotations
-
 import os
 import shutil
 import subprocess

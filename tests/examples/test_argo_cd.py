@@ -1,7 +1,5 @@
 """The Argo CD hook lets a sync continue only after a 200 response, and passes strict admission policies."""
 
-from __future__ import annotations
-
 import json
 import os
 import shutil

@@ -1,7 +1,5 @@
 """The example plug-ins are short, import only the public API, and work."""
 
-from __future__ import annotations
-
 import os
 import re
 import shutil

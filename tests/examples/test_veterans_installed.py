@@ -1,7 +1,5 @@
 """An installed third-party plug-in is listed, and its monkey affects only targets that opted in to it."""
 
-from __future__ import annotations
-
 import json
 import os
 import shutil

@@ -1,7 +1,5 @@
 """An in-memory Kubernetes client for testing individual fault kinds, with one target and its related objects."""
 
-from __future__ import annotations
-
 import copy
 from collections import defaultdict
 from collections.abc import Mapping, Sequence

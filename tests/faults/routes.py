@@ -1,7 +1,5 @@
 """Sample targets for ``route-fault``, with their Services and routes."""
 
-from __future__ import annotations
-
 from collections import defaultdict
 from collections.abc import Mapping
 from typing import Any

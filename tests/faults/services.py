@@ -1,7 +1,5 @@
 """Services and their pods, for tests of service-latency."""
 
-from __future__ import annotations
-
 from typing import Any
 
 from simian_army.core.model.entities import Json

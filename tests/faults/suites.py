@@ -1,7 +1,5 @@
 """The conformance suite for each built-in fault kind, defined as a plug-in author would define it."""
 
-from __future__ import annotations
-
 import json
 from collections.abc import Mapping, Sequence
 from functools import partial

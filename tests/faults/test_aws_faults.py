@@ -1,7 +1,5 @@
 """The AWS faults: when they are refused, and how they are reverted from each state."""
 
-from __future__ import annotations
-
 import re
 from collections.abc import Iterator, Mapping, Sequence
 from dataclasses import dataclass, field, replace

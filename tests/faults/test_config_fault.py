@@ -1,7 +1,5 @@
 """The values that config-fault, dns-fault and secret-fault set."""
 
-from __future__ import annotations
-
 from base64 import b64encode
 from typing import Any
 

@@ -1,7 +1,5 @@
 """Every built-in fault kind passes the same conformance suite as plug-ins."""
 
-from __future__ import annotations
-
 import tomllib
 from collections.abc import Iterator
 from pathlib import Path

@@ -1,7 +1,5 @@
 """Faults that create an object next to the target pod: a NetworkPolicy, or a pod that consumes node resources."""
 
-from __future__ import annotations
-
 import copy
 from typing import Any
 from unittest.mock import Mock

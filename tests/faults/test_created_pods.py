@@ -1,7 +1,5 @@
 """The pods that a fault creates are checked against the cluster first, and run as a user that it accepts."""
 
-from __future__ import annotations
-
 from collections.abc import Callable
 
 import pytest

@@ -1,7 +1,5 @@
 """``dependency-latency`` puts a proxy between a namespace's pods and an external host."""
 
-from __future__ import annotations
-
 import ssl
 from collections.abc import Iterator
 from datetime import timedelta

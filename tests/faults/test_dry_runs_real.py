@@ -1,7 +1,5 @@
 """If a real API server's policies, quotas or limits would reject a fault, it is refused before anything is created."""
 
-from __future__ import annotations
-
 from collections.abc import Iterator
 from datetime import timedelta
 from typing import Any

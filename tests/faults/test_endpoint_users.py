@@ -1,7 +1,5 @@
 """Consumers of a Service's endpoints are detected before it is proxied, and cause a refusal or a warning."""
 
-from __future__ import annotations
-
 import re
 from collections.abc import Sequence
 from typing import Any

@@ -1,7 +1,5 @@
 """Faults that change one field restore it later, and preserve other changes made to the object in the meantime."""
 
-from __future__ import annotations
-
 import copy
 from collections.abc import Callable, Sequence
 from dataclasses import dataclass, field

@@ -1,7 +1,5 @@
 """On a real API server, releases succeed during and after a fault that changes one of an object's fields."""
 
-from __future__ import annotations
-
 import itertools
 import json
 from collections.abc import Iterator

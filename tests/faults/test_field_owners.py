@@ -1,7 +1,5 @@
 """A fault returns each field to its previous managers, so that their next release does not conflict."""
 
-from __future__ import annotations
-
 from typing import Any
 
 import pytest

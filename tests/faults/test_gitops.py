@@ -1,7 +1,5 @@
 """A warning shows in advance that a GitOps tool would end a fault early, and names the setting that prevents it."""
 
-from __future__ import annotations
-
 import re
 from typing import Any
 

@@ -1,7 +1,5 @@
 """node-cordon, node-drain and node-taint: which node fields they change, and which pods they evict."""
 
-from __future__ import annotations
-
 from dataclasses import replace
 from typing import Any
 

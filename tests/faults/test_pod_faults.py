@@ -1,7 +1,5 @@
 """Faults that stop a single pod or its containers."""
 
-from __future__ import annotations
-
 from collections.abc import Sequence
 from dataclasses import replace
 from typing import Any

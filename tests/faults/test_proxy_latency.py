@@ -1,7 +1,5 @@
 """``proxy-latency``: when its toxics take effect, and how the revert reports other users' changes."""
 
-from __future__ import annotations
-
 import copy
 from collections.abc import Sequence
 from dataclasses import replace

@@ -1,7 +1,5 @@
 """A fault is refused in advance if a ResourceQuota has no room for both proxy pods."""
 
-from __future__ import annotations
-
 import pytest
 
 from simian_army.core.model.entities import Json

@@ -1,7 +1,5 @@
 """The conditions under which each Kubernetes fault is refused before it changes anything, and the suggested fixes."""
 
-from __future__ import annotations
-
 from base64 import b64encode
 from typing import Any
 

@@ -1,7 +1,5 @@
 """Faults of one kind that end together are reverted in few requests, with the same result as individual reverts."""
 
-from __future__ import annotations
-
 from collections import Counter
 from collections.abc import Iterator
 from typing import Any

@@ -1,7 +1,5 @@
 """``route-fault`` needs every backend's opt-in, reports only verified effects, and reverts even in an edited list."""
 
-from __future__ import annotations
-
 from typing import Any
 
 import pytest

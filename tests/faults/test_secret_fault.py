@@ -1,7 +1,5 @@
 """``secret-fault`` stores the original value only in a backup Secret, and never loses it."""
 
-from __future__ import annotations
-
 import copy
 from base64 import b64encode
 from dataclasses import replace

@@ -1,7 +1,5 @@
 """``service-latency`` waits for its proxy pods to be ready, and for their measurements before it reverts."""
 
-from __future__ import annotations
-
 import threading
 from collections.abc import Callable, Iterator
 from datetime import timedelta

@@ -1,7 +1,5 @@
 """The Services that cannot be proxied, and the reason given for each."""
 
-from __future__ import annotations
-
 from collections.abc import Sequence
 
 import pytest

@@ -1,7 +1,5 @@
 """Fault parameters are converted to toxics, and those with no effect or an unintended one are refused."""
 
-from __future__ import annotations
-
 from typing import Any, cast
 
 import pytest

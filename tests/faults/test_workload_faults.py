@@ -1,7 +1,5 @@
 """scale-down, rollout-restart and job-suspend: which pods they stop, and when they take effect."""
 
-from __future__ import annotations
-
 from typing import Any
 
 import pytest

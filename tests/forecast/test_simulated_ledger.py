@@ -1,7 +1,5 @@
 """In a plan, simulated faults end and get outcomes like real ones."""
 
-from __future__ import annotations
-
 from dataclasses import dataclass, field
 from datetime import timedelta
 from typing import Any, cast

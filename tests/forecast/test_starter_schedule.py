@@ -1,7 +1,5 @@
 """The schedule that ``simian init`` writes gives each workload of a large cluster its turn."""
 
-from __future__ import annotations
-
 from collections import defaultdict
 from datetime import timedelta
 from zoneinfo import ZoneInfo

@@ -1,7 +1,5 @@
 """Render the chart, and run `simian rbac` on the rendered configuration."""
 
-from __future__ import annotations
-
 import json
 import os
 import shlex

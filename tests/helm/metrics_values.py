@@ -1,7 +1,5 @@
 """Chart values that protect the metrics with a token."""
 
-from __future__ import annotations
-
 from typing import Any
 
 TOKEN = {"name": "simian-metrics", "key": "token"}

@@ -1,7 +1,5 @@
 """A Helm release with the real image on a real node, and the applications that it targets."""
 
-from __future__ import annotations
-
 import re
 from collections.abc import Iterator
 from contextlib import contextmanager

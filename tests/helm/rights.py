@@ -1,7 +1,5 @@
 """Compare the chart's RBAC rules with those of `simian rbac`."""
 
-from __future__ import annotations
-
 from typing import Any
 
 from simian_army.core.plugins.discovery import installed

@@ -1,7 +1,5 @@
 """A namespace on a real cluster with a target for every fault, and a release limited to the chart's permissions."""
 
-from __future__ import annotations
-
 import threading
 from collections.abc import Iterable, Iterator
 from contextlib import contextmanager

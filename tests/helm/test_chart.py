@@ -1,7 +1,5 @@
 """The objects that the chart renders from its values, and the values that it rejects."""
 
-from __future__ import annotations
-
 import json
 import re
 import shlex

@@ -1,7 +1,5 @@
 """The chart gives earlier fleet keys only to the pods that read the ledger, and keeps them out of its ConfigMap."""
 
-from __future__ import annotations
-
 import pytest
 
 from tests.helm.chart import CHART, FULL, KEY, RELEASE, Helm, of_kind

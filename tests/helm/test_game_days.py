@@ -1,7 +1,5 @@
 """The chart's support for GameDay objects: what it installs, and a team running one on a real control plane."""
 
-from __future__ import annotations
-
 import json
 import shlex
 import subprocess

@@ -1,7 +1,5 @@
 """One release of the chart with the real image on a real node, from installation to removal."""
 
-from __future__ import annotations
-
 import json
 from pathlib import Path
 from typing import Any

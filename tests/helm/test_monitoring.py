@@ -1,7 +1,5 @@
 """The objects that the chart creates for the Prometheus Operator and Grafana."""
 
-from __future__ import annotations
-
 import json
 import re
 from functools import cache

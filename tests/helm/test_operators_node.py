@@ -1,7 +1,5 @@
 """Operators who have only the chart's Role use a restricted fleet on a real node, under their own names."""
 
-from __future__ import annotations
-
 import json
 import os
 import re

@@ -1,7 +1,5 @@
 """An owner who has only the role ``edit`` goes from opting in to a closed failure, in a restricted fleet."""
 
-from __future__ import annotations
-
 import json
 import re
 import shlex

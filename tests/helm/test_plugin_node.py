@@ -1,7 +1,5 @@
 """An operator and an engineer use the installed chart from their own machines, with ordinary accounts."""
 
-from __future__ import annotations
-
 import json
 import os
 import signal

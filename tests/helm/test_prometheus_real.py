@@ -1,7 +1,5 @@
 """A real Prometheus scrapes a real agent using the chart's monitor, and the alerts, dashboard and examples work."""
 
-from __future__ import annotations
-
 import json
 import re
 import shutil

@@ -1,7 +1,5 @@
 """The artifacts that the release workflow pushes to a registry can be installed with one command."""
 
-from __future__ import annotations
-
 import hashlib
 import os
 import shutil

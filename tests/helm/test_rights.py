@@ -1,7 +1,5 @@
 """The chart grants what `simian rbac` prints for the same configuration, and never more."""
 
-from __future__ import annotations
-
 from typing import Any
 
 import pytest

@@ -1,7 +1,5 @@
 """On a real API server, the chart's roles allow every request that the agent sends, and grant nothing unused."""
 
-from __future__ import annotations
-
 from collections.abc import Iterator
 from pathlib import Path
 from typing import Any

@@ -1,7 +1,5 @@
 """The chart chooses the ledger's storage according to the cluster's StorageClasses and existing claims."""
 
-from __future__ import annotations
-
 from collections.abc import Callable, Iterator
 from typing import Any
 

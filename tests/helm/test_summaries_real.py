@@ -1,7 +1,5 @@
 """On a real API server, the chart's roles allow the summary's ConfigMap, and no other."""
 
-from __future__ import annotations
-
 from collections.abc import Iterator
 from contextlib import ExitStack, contextmanager
 from datetime import UTC, datetime

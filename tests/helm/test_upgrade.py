@@ -1,7 +1,5 @@
 """An upgrade accepts the previous release's values, and keeps its revert permissions until the next upgrade."""
 
-from __future__ import annotations
-
 from pathlib import Path
 from shutil import copytree
 from typing import Any

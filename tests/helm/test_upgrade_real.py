@@ -1,7 +1,5 @@
 """The chart on a real control plane: upgrades from earlier releases, and which fields the API server keeps."""
 
-from __future__ import annotations
-
 import json
 import subprocess
 from base64 import b64decode, b64encode

@@ -1,7 +1,5 @@
 """A user of a real cluster, who has only a kubeconfig, kubectl and this package."""
 
-from __future__ import annotations
-
 import os
 import subprocess
 import sys

@@ -1,7 +1,5 @@
 """The driver for a load balancer's metrics in CloudWatch, whose points are sparse, late and at first incomplete."""
 
-from __future__ import annotations
-
 from dataclasses import dataclass, replace
 
 from simian_army.core.evidence.real_work import UserRequests

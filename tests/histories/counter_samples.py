@@ -1,7 +1,5 @@
 """Simulate what Prometheus scrapes from a history's proxies, and work out what any judge could see in it."""
 
-from __future__ import annotations
-
 import math
 import random
 from dataclasses import dataclass

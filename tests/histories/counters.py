@@ -1,7 +1,5 @@
 """The driver for a proxy's counters. It answers the product's reads as time passes."""
 
-from __future__ import annotations
-
 from bisect import bisect_left
 from dataclasses import dataclass, replace
 from functools import partial

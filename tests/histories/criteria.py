@@ -1,7 +1,5 @@
 """The criteria that the verdicts on generated histories must meet, and how their misses are counted."""
 
-from __future__ import annotations
-
 from collections import Counter
 from collections.abc import Callable, Iterable, Iterator
 from dataclasses import dataclass, field

@@ -3,8 +3,6 @@
 It turns each history's fault into such a fault, and its harm into errors beyond the expected ones.
 """
 
-from __future__ import annotations
-
 import random
 from dataclasses import replace
 

@@ -6,8 +6,6 @@
 - ``stalls``: for a while, our own process wakes up late from every wait, and a request needs several of them.
 """
 
-from __future__ import annotations
-
 import math
 from collections import Counter
 from dataclasses import replace

@@ -5,8 +5,6 @@ The disturbance ``missed scrape`` is a period in which the agent cannot send req
 with an ``other cluster`` have a network policy that closes the route to the agent, but not to users.
 """
 
-from __future__ import annotations
-
 import dataclasses
 import math
 from datetime import UTC, datetime, timedelta

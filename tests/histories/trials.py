@@ -1,7 +1,5 @@
 """What every driver shares. A driver shows a history to one source of evidence, and returns a ``Trial``."""
 
-from __future__ import annotations
-
 import math
 from collections.abc import Callable
 from dataclasses import dataclass

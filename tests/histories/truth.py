@@ -3,8 +3,6 @@
 This module imports nothing from the product. Times are seconds since the fault took effect.
 """
 
-from __future__ import annotations
-
 import math
 import random
 from dataclasses import MISSING, dataclass, fields, replace

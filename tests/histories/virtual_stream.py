@@ -1,7 +1,5 @@
 """A request stream for a virtual clock. It needs no threads, because it sends its requests when it is next used."""
 
-from __future__ import annotations
-
 from collections.abc import Callable
 from dataclasses import dataclass
 

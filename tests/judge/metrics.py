@@ -1,7 +1,5 @@
 """Realistic metric samples, and a stub Prometheus that returns them for range queries."""
 
-from __future__ import annotations
-
 import random
 from collections.abc import Callable
 from urllib.parse import parse_qsl

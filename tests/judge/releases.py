@@ -1,7 +1,5 @@
 """Sample metrics for two releases, and a pipeline that judges a series of releases."""
 
-from __future__ import annotations
-
 from collections.abc import Mapping
 from datetime import UTC, datetime
 from random import Random

@@ -1,7 +1,5 @@
 """During a fault, CloudWatch metrics are compared by a dimension that identifies each member."""
 
-from __future__ import annotations
-
 from collections.abc import Iterator
 from datetime import timedelta
 

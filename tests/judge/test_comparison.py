@@ -1,7 +1,5 @@
 """The judge denies a fault if the groups already differ, and ends it as soon as it causes harm."""
 
-from __future__ import annotations
-
 import math
 import re
 from collections.abc import Callable

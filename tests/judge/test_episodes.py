@@ -1,7 +1,5 @@
 """Regressions that start late or come in bursts."""
 
-from __future__ import annotations
-
 from random import Random
 
 import pytest

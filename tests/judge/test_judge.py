@@ -1,7 +1,5 @@
 """The judge compares affected and unaffected members, for both the engine and `simian judge`."""
 
-from __future__ import annotations
-
 import math
 from random import Random
 

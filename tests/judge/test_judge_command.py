@@ -1,7 +1,5 @@
 """`simian judge` exits with 0 if the new release is no worse, 1 if it is worse, and 4 if the result is inconclusive."""
 
-from __future__ import annotations
-
 import json
 import re
 from collections.abc import Callable, Iterator

@@ -1,7 +1,5 @@
 """`simian once` with a judge denies a fault if the groups already differ, and ends a harmful one early."""
 
-from __future__ import annotations
-
 from collections.abc import Callable, Iterator
 from pathlib import Path
 

@@ -1,7 +1,5 @@
 """Kayenta mode returns the results that Kayenta's own tests expect (kayenta_cases.json)."""
 
-from __future__ import annotations
-
 import json
 from pathlib import Path
 from typing import Any

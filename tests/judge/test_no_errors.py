@@ -1,7 +1,5 @@
 """An error series does not exist until the first error, so the judge can treat its absence as 0."""
 
-from __future__ import annotations
-
 import re
 import shlex
 from collections.abc import Callable, Iterator

@@ -1,7 +1,5 @@
 """The judge returns a verdict for any response from a monitoring system, and never passes on missing data."""
 
-from __future__ import annotations
-
 import math
 
 import msgspec

@@ -1,7 +1,5 @@
 """The two sides of a comparison must not select the same series."""
 
-from __future__ import annotations
-
 import pytest
 
 from simian_army.core.util.errors import UsageError

@@ -1,7 +1,5 @@
 """Check the judge's statistics against published formulas, SciPy and many simulated faults."""
 
-from __future__ import annotations
-
 from math import comb
 from random import Random
 

@@ -1,7 +1,5 @@
 """Fixtures that run the ledger's tests on both SQLite and PostgreSQL."""
 
-from __future__ import annotations
-
 from collections.abc import Callable
 from pathlib import Path
 

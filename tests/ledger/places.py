@@ -1,7 +1,5 @@
 """Ledgers for tests, in a file or on a real database server, with helpers to tamper with them."""
 
-from __future__ import annotations
-
 import sqlite3
 from dataclasses import dataclass, replace
 from datetime import UTC, datetime

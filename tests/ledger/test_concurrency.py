@@ -3,8 +3,6 @@
 Each writer is a thread with its own connections, so the database treats it like a separate process.
 """
 
-from __future__ import annotations
-
 import random
 import signal
 import subprocess

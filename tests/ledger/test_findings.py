@@ -1,7 +1,5 @@
 """A finding is stored once, but every run that reported it still lists it."""
 
-from __future__ import annotations
-
 import pytest
 
 from simian_army.core.events.event import AuditEvent, Phase

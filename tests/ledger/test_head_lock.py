@@ -1,7 +1,5 @@
 """Writes to one head file are serialised, and do not block other ledgers."""
 
-from __future__ import annotations
-
 from pathlib import Path
 
 import pytest

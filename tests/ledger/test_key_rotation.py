@@ -1,7 +1,5 @@
 """An earlier key verifies the rows and head files from before its rotation, and nothing after it."""
 
-from __future__ import annotations
-
 from pathlib import Path
 
 import pytest

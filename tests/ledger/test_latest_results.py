@@ -1,7 +1,5 @@
 """The latest results that coverage reads, from both databases."""
 
-from __future__ import annotations
-
 import tracemalloc
 from collections.abc import Iterator
 from itertools import count

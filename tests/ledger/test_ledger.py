@@ -1,7 +1,5 @@
 """The ledger stores every event unchanged, and detects any tampering."""
 
-from __future__ import annotations
-
 import hmac
 import json
 import sqlite3

@@ -1,7 +1,5 @@
 """A ledger is copied completely or not at all, including from the first version and to another database."""
 
-from __future__ import annotations
-
 import sqlite3
 from collections.abc import Callable, Sequence
 from contextlib import closing

@@ -1,7 +1,5 @@
 """The head file shows that the ledger has lost rows, and remains as evidence until the loss is recorded."""
 
-from __future__ import annotations
-
 import json
 from pathlib import Path
 

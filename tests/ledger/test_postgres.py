@@ -1,7 +1,5 @@
 """A PostgreSQL ledger can be shared between machines, never reveals its password, and has a timeout on every call."""
 
-from __future__ import annotations
-
 import logging
 import threading
 import traceback

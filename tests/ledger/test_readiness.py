@@ -1,7 +1,5 @@
 """Which workloads' releases are blocked by the faults and outcomes in a ledger, on both databases."""
 
-from __future__ import annotations
-
 from collections.abc import Iterator
 from datetime import timedelta
 from typing import Any

@@ -1,7 +1,5 @@
 """Searching a large ledger for events by data, target and run."""
 
-from __future__ import annotations
-
 import tracemalloc
 from datetime import timedelta
 from pathlib import Path

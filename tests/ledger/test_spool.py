@@ -1,7 +1,5 @@
 """The spool stores events while the ledger is unavailable, survives crashes, and reports corruption."""
 
-from __future__ import annotations
-
 import os
 from collections.abc import Callable
 from pathlib import Path

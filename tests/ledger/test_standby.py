@@ -1,7 +1,5 @@
 """After a failover, neither the ledger's writes nor the leader's lock stay on the standby."""
 
-from __future__ import annotations
-
 from collections.abc import Iterator
 from pathlib import Path
 

@@ -1,7 +1,5 @@
 """Faults without an outcome, and groups that stay blocked after a failure until it is analysed."""
 
-from __future__ import annotations
-
 from collections.abc import Sequence
 from datetime import timedelta
 

@@ -1,7 +1,5 @@
 """A steady state holds only if every probe result is healthy. A missing result is not a healthy one."""
 
-from __future__ import annotations
-
 from collections.abc import Callable, Sequence
 from dataclasses import dataclass, field
 from functools import partial

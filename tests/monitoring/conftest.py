@@ -1,7 +1,5 @@
 """A cluster for running a complete agent, and a webhook that receives its notifications."""
 
-from __future__ import annotations
-
 from collections.abc import Iterator
 from pathlib import Path
 

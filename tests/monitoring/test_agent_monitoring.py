@@ -1,7 +1,5 @@
 """An agent exposes metrics and health checks, sends notifications, and keeps running if any of them fails."""
 
-from __future__ import annotations
-
 import json
 import signal
 import socket

@@ -1,7 +1,5 @@
 """Health checks name the problem, and ``simian health`` reports it in its exit code. Standby agents are healthy."""
 
-from __future__ import annotations
-
 import json
 import signal
 import socket

@@ -1,7 +1,5 @@
 """The content and timing of Kubernetes Events. tests/stories/agent/test_kubernetes_events.py tests them in a cluster."""
 
-from __future__ import annotations
-
 import shlex
 from collections.abc import Iterable
 from datetime import timedelta

@@ -1,7 +1,5 @@
 """The thread that reads the ledger for metrics, health checks and notifications."""
 
-from __future__ import annotations
-
 from dataclasses import replace
 from datetime import timedelta
 from pathlib import Path

@@ -1,7 +1,5 @@
 """The log shows why a run affected no target, and who set a halt."""
 
-from __future__ import annotations
-
 import json
 import logging
 import subprocess

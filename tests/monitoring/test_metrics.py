@@ -1,7 +1,5 @@
 """Metrics have the documented names and labels, correct values, and bounded label cardinality."""
 
-from __future__ import annotations
-
 import re
 from datetime import UTC, datetime, timedelta
 from pathlib import Path

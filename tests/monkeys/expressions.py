@@ -1,7 +1,5 @@
 """Valid ValidatingAdmissionPolicy expressions, and an object that satisfies them."""
 
-from __future__ import annotations
-
 CONTAINERS = "object.spec.template.spec.containers"
 TRUE = (
     f"{CONTAINERS}.all(c, c.image.startsWith('registry.example/'))",

@@ -1,7 +1,5 @@
 """Kubernetes objects that break no conformity rule, unless their arguments do."""
 
-from __future__ import annotations
-
 from typing import Any
 
 Obj = dict[str, Any]

@@ -1,7 +1,5 @@
 """A namespace on a real control plane, in which tests place pods on chosen nodes and run `simian conform`."""
 
-from __future__ import annotations
-
 import json
 import shlex
 import subprocess

@@ -1,7 +1,5 @@
 """The chaos monkey chooses one fault for each target, in proportion to the faults' weights."""
 
-from __future__ import annotations
-
 from collections import Counter
 from random import Random
 from typing import Any

@@ -1,7 +1,5 @@
 """Mistakes that are common in Helm charts: hooks, budgets that select a Job, and replicas beside an autoscaler."""
 
-from __future__ import annotations
-
 import json
 from pathlib import Path
 

@@ -1,7 +1,5 @@
 """The conformity monkey reports workloads that would not survive a fault, and skips those that opted out."""
 
-from __future__ import annotations
-
 from collections.abc import Sequence
 from dataclasses import replace
 from random import Random

@@ -1,7 +1,5 @@
 """Custom conformity rules: CEL expressions in the configuration, and functions in plug-ins."""
 
-from __future__ import annotations
-
 import re
 from importlib.metadata import EntryPoint
 from random import Random

@@ -1,7 +1,5 @@
 """Rules about PodDisruptionBudgets that block drains, or protect no pod."""
 
-from __future__ import annotations
-
 from random import Random
 from typing import Any
 

@@ -1,7 +1,5 @@
 """An owner can exempt a workload from a rule, with a reason and an end date."""
 
-from __future__ import annotations
-
 import re
 from random import Random
 from typing import Any

@@ -1,7 +1,5 @@
 """A real API server accepts the same expressions as a custom rule, and gets the same results."""
 
-from __future__ import annotations
-
 import json
 import subprocess
 from collections.abc import Iterator

@@ -1,7 +1,5 @@
 """Suggested commands never harm their workload. If a command might, the finding gives only advice."""
 
-from __future__ import annotations
-
 import json
 import shlex
 from random import Random

@@ -1,7 +1,5 @@
 """Rules about past faults, and about whether a fault has proved that a workload is resilient."""
 
-from __future__ import annotations
-
 from collections.abc import Sequence
 from random import Random
 from typing import Any

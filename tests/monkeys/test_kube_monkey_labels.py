@@ -1,7 +1,5 @@
 """kube-monkey's labels set how often and how many of a workload's pods are selected. Invalid labels select none."""
 
-from __future__ import annotations
-
 from random import Random
 
 import pytest

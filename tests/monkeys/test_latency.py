@@ -1,7 +1,5 @@
 """The latency monkey passes the configured parameters to its fault, which defaults to the one for its platform."""
 
-from __future__ import annotations
-
 from random import Random
 from typing import Any
 

@@ -3,8 +3,6 @@
 The rules were written with these causes in mind, so the result is a regression test and not a detection rate.
 """
 
-from __future__ import annotations
-
 import json
 from collections.abc import Iterator
 from pathlib import Path

@@ -1,7 +1,5 @@
 """Rules about pod placement, which report when the loss of a node or zone would leave too few pods."""
 
-from __future__ import annotations
-
 from collections.abc import Mapping, Sequence
 from dataclasses import replace
 from random import Random

@@ -1,7 +1,5 @@
 """The mode sets how many targets are selected, and the seed determines which. All targets are equally likely."""
 
-from __future__ import annotations
-
 from collections import Counter
 from random import Random
 from typing import Any

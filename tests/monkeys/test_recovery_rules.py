@@ -1,7 +1,5 @@
 """Whether a lost pod can come back, and which findings are noise, judged from manifests."""
 
-from __future__ import annotations
-
 import json
 from pathlib import Path
 

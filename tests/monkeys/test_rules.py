@@ -1,7 +1,5 @@
 """Properties that hold for every conformity rule, whether built-in or custom."""
 
-from __future__ import annotations
-
 import ast
 import inspect
 import re

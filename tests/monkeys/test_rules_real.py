@@ -1,7 +1,5 @@
 """On a real scheduler and API server, each command that `simian conform` prints makes its finding disappear."""
 
-from __future__ import annotations
-
 import json
 from collections.abc import Iterator
 from pathlib import Path

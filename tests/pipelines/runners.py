@@ -1,7 +1,5 @@
 """Emulate the GitHub and GitLab runners: run action.yml and .gitlab/simian-army.yml as shell scripts."""
 
-from __future__ import annotations
-
 import os
 import re
 import subprocess

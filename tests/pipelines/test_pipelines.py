@@ -1,7 +1,5 @@
 """Run each example pipeline in the manual, using action.yml or the GitLab jobs."""
 
-from __future__ import annotations
-
 import json
 import re
 import signal

@@ -1,7 +1,5 @@
 """The embedded and real servers of the three platforms."""
 
-from __future__ import annotations
-
 from collections.abc import Iterator
 from functools import partial
 

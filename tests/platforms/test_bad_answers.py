@@ -4,8 +4,6 @@ A write is sent once. If it may have been applied, the error is Unknown; any oth
 A read is tried three times.
 """
 
-from __future__ import annotations
-
 import json
 from collections.abc import Callable, Iterator, Mapping, Sequence
 from contextlib import AbstractContextManager, contextmanager

@@ -1,7 +1,5 @@
 """The contract that every platform meets, tested on the embedded servers, a real API server, moto and toxiproxy."""
 
-from __future__ import annotations
-
 from collections.abc import Callable, Mapping
 from contextlib import AbstractContextManager
 from dataclasses import dataclass, field, replace

@@ -1,7 +1,5 @@
 """Which namespaces, accounts or servers are in scope when several lists of patterns apply."""
 
-from __future__ import annotations
-
 import pytest
 from hypothesis import given, settings
 from hypothesis import strategies as st

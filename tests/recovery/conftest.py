@@ -1,7 +1,5 @@
 """The ``world`` fixture for the recovery tests."""
 
-from __future__ import annotations
-
 from collections.abc import Iterator
 from pathlib import Path
 

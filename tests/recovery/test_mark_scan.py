@@ -1,7 +1,5 @@
 """A fault that is known only from its target's mark is reverted. An invalid mark is reported and ignored."""
 
-from __future__ import annotations
-
 from collections.abc import Callable
 from dataclasses import replace
 from datetime import timedelta

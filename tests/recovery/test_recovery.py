@@ -1,7 +1,5 @@
 """After a crash, faults in the ledger or the watchdog's records are held until their deadline, or reverted."""
 
-from __future__ import annotations
-
 from datetime import datetime, timedelta
 from threading import Event
 from typing import Any, cast

@@ -1,7 +1,5 @@
 """Uninstalling a fleet whose halt and lease are outside the cluster. See also stories/recovery/test_leaving.py."""
 
-from __future__ import annotations
-
 from unittest.mock import create_autospec
 
 from simian_army.core.fault_options import FaultKinds

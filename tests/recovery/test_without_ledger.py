@@ -1,7 +1,5 @@
 """Without a ledger, ``simian revert`` needs only the key to revert the faults in marks and watchdog records."""
 
-from __future__ import annotations
-
 from types import SimpleNamespace
 from typing import Any, cast
 

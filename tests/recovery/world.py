@@ -1,7 +1,5 @@
 """Fake targets (levers), and the state that a crash leaves in the ledger, the watchdog's records and marks."""
 
-from __future__ import annotations
-
 from collections.abc import Callable, Collection, Iterator
 from dataclasses import dataclass, field
 from datetime import timedelta

@@ -3,8 +3,6 @@
 Each incompatibility is reported on one line. Additions are allowed.
 """
 
-from __future__ import annotations
-
 from collections.abc import Callable, Iterator, Mapping
 from typing import Any
 

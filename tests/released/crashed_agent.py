@@ -1,7 +1,5 @@
 """Restore the state that an agent of commit baa5e88 left after a crash, in a ledger that an earlier one had created."""
 
-from __future__ import annotations
-
 import json
 import sqlite3
 from collections.abc import Iterator

@@ -3,8 +3,6 @@
 After a release, `python -m tests.released.json_output` rewrites the snapshot, `json_output.json`.
 """
 
-from __future__ import annotations
-
 import json
 from collections import defaultdict
 from collections.abc import Iterable, Iterator, Mapping, Sequence

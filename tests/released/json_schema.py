@@ -1,7 +1,5 @@
 """Describe a section's keys, defaults and allowed values as JSON Schema, so that tests can compare releases."""
 
-from __future__ import annotations
-
 from collections.abc import Mapping
 from datetime import timedelta
 from enum import Enum

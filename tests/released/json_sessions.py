@@ -3,8 +3,6 @@
 The snapshot depends on these sessions: add situations, but do not change the existing ones.
 """
 
-from __future__ import annotations
-
 import json
 import shlex
 from collections.abc import Callable, Iterator

@@ -3,8 +3,6 @@
 The tests compare it with `interface.json`. After a release, `python -m tests.released.offered` rewrites that file.
 """
 
-from __future__ import annotations
-
 import enum
 import importlib
 import inspect

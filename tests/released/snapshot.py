@@ -1,7 +1,5 @@
 """The snapshot of the last release's interfaces, the intended breaks, and the release's own files."""
 
-from __future__ import annotations
-
 import json
 import subprocess
 from collections.abc import Iterable

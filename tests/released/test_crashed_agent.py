@@ -1,7 +1,5 @@
 """The current version reverts the faults that a released version held when it crashed, from any remaining state."""
 
-from __future__ import annotations
-
 import json
 import re
 import sys

@@ -1,7 +1,5 @@
 """Scripts that read the last release's JSON output keep working: no key, type or enumerated value changes."""
 
-from __future__ import annotations
-
 import pytest
 
 from tests.released.json_output import describe, differences

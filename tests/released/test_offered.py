@@ -1,7 +1,5 @@
 """The current version supports the last release's public interface, so users can upgrade without changes."""
 
-from __future__ import annotations
-
 from typing import Any
 
 import pytest

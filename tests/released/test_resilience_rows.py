@@ -1,7 +1,5 @@
 """A stored fault is a resilience test if it is flagged as one, or if an earlier release stored it as `test-pod`."""
 
-from __future__ import annotations
-
 import pytest
 
 from simian_army.core.events.event import Phase

@@ -1,7 +1,5 @@
 """After a rollback, the last release still verifies the ledger, and unblocks no workload that awaits its analysis."""
 
-from __future__ import annotations
-
 import subprocess
 import sys
 from pathlib import Path

@@ -5,8 +5,6 @@ Add a file for each new format, and never record one again. `test_crashed_agent.
 schemas, records and marks, and `test_resilience_report.py` the first resilience reports and their dependency tables.
 """
 
-from __future__ import annotations
-
 import json
 from collections.abc import Iterator
 from datetime import datetime

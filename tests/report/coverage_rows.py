@@ -1,7 +1,5 @@
 """Build a coverage table without a cluster."""
 
-from __future__ import annotations
-
 from simian_army.results.fleet.coverage import Cell, Coverage, Weakness, WorkloadCoverage
 from tests.report.recording import NOON
 

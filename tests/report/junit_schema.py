@@ -1,7 +1,5 @@
 """The rules of Apache Ant's XML schema for JUnit reports, which is the strictest in use."""
 
-from __future__ import annotations
-
 import re
 from collections.abc import Iterator
 from xml.etree import ElementTree

@@ -1,7 +1,5 @@
 """Hostile text, and a parser that shows whether it became markup."""
 
-from __future__ import annotations
-
 from html.parser import HTMLParser
 
 HOSTILE = (

@@ -1,7 +1,5 @@
 """Write the events of a run or game day to a ledger, without running an agent."""
 
-from __future__ import annotations
-
 from datetime import UTC, datetime, timedelta
 from typing import Any
 

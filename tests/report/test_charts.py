@@ -1,7 +1,5 @@
 """The scale of response times, and the timeline of a delay."""
 
-from __future__ import annotations
-
 from datetime import timedelta
 
 import pytest

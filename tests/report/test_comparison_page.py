@@ -1,7 +1,5 @@
 """The report on two releases lists the worst metrics first, stays small for any input, and escapes all text."""
 
-from __future__ import annotations
-
 import json
 import re
 from html.parser import HTMLParser

@@ -1,7 +1,5 @@
 """Findings in SARIF, Code Quality and JUnit format are valid input for GitHub, GitLab and Jenkins."""
 
-from __future__ import annotations
-
 import json
 from datetime import UTC, datetime
 from pathlib import Path

@@ -1,7 +1,5 @@
 """The map of a fleet in the period report."""
 
-from __future__ import annotations
-
 import re
 from pathlib import Path
 from urllib.parse import unquote

@@ -1,7 +1,5 @@
 """The coverage matrix that the console and the reports share."""
 
-from __future__ import annotations
-
 import re
 from pathlib import Path
 from urllib.parse import unquote

@@ -1,7 +1,5 @@
 """Conformity findings and game days in a period's report."""
 
-from __future__ import annotations
-
 from collections.abc import Iterator
 from datetime import timedelta
 from pathlib import Path

@@ -1,7 +1,5 @@
 """Reports in a real Chromium: on desktop and phone screens, in dark mode, and with a keyboard or screen reader."""
 
-from __future__ import annotations
-
 from collections.abc import Callable, Sequence
 from pathlib import Path
 

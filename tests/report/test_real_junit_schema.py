@@ -1,7 +1,5 @@
 """JUnit reports are valid under the schema that Jenkins publishes."""
 
-from __future__ import annotations
-
 import os
 import shutil
 import subprocess

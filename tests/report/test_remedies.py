@@ -1,7 +1,5 @@
 """A period report lists open remedies and recurring problems."""
 
-from __future__ import annotations
-
 import json
 from collections.abc import Iterator
 from datetime import timedelta

@@ -1,7 +1,5 @@
 """A report shows a run's result in every format, and escapes text from tenants."""
 
-from __future__ import annotations
-
 import re
 import tracemalloc
 from collections.abc import Iterator

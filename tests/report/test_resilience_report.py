@@ -1,7 +1,5 @@
 """The report of resilience tests, in every format."""
 
-from __future__ import annotations
-
 import json
 import re
 from pathlib import Path

@@ -1,7 +1,5 @@
 """Sample results of resilience tests, which cover everything that their report can show."""
 
-from __future__ import annotations
-
 from datetime import UTC, datetime
 
 from simian_army.core.model.resilience.dependency_facts import Cell, DependencyFacts, RouteFacts

@@ -4,8 +4,6 @@ Each file in ``recorded_runs`` is the ledger of a story test, without hashes and
 in ``tests/released``, they must keep opening as they are, so add files rather than recording these again.
 """
 
-from __future__ import annotations
-
 import html
 import json
 import re

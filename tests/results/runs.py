@@ -1,7 +1,5 @@
 """The possible results of a run, and the events that an agent would write for each."""
 
-from __future__ import annotations
-
 from collections.abc import Callable, Sequence
 from datetime import timedelta
 from typing import Any, NamedTuple

@@ -1,7 +1,5 @@
 """A field manager is never shown as a user, and the end of a halt outside the ledger has no author."""
 
-from __future__ import annotations
-
 import pytest
 
 from simian_army.core.events.event import EventFactory, Phase

@@ -1,7 +1,5 @@
 """From a pod's status and Events, as Kubernetes words them, to the cause of a failure."""
 
-from __future__ import annotations
-
 import json
 import threading
 from datetime import UTC, datetime, timedelta

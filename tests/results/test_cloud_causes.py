@@ -1,7 +1,5 @@
 """The causes of failures on AWS. The messages are AWS's, as its troubleshooting pages and users' reports quote them."""
 
-from __future__ import annotations
-
 import pytest
 
 from simian_army.core.evidence.cloud_problems import CloudProblems, StoppedTask

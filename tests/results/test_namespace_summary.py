@@ -1,7 +1,5 @@
 """A namespace's summary is bounded in size, and a malformed one is rejected."""
 
-from __future__ import annotations
-
 from datetime import UTC, datetime, timedelta
 
 import pytest

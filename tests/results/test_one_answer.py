@@ -1,7 +1,5 @@
 """Every command and output reports the same result for a run, as listed in the table in runs.py."""
 
-from __future__ import annotations
-
 import json
 import re
 from collections.abc import Callable, Iterator

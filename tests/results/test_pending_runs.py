@@ -1,7 +1,5 @@
 """One description says what an approver would approve."""
 
-from __future__ import annotations
-
 from datetime import UTC, datetime, timedelta
 
 from simian_army.core.events.approvals import PendingApproval, to_event_data

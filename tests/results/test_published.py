@@ -1,7 +1,5 @@
 """The summary in a workload's annotation: its contents, how runs are merged, and which summaries are rejected."""
 
-from __future__ import annotations
-
 import json
 from datetime import UTC, datetime, timedelta
 

@@ -1,7 +1,5 @@
 """A monkey with stages affects more targets after enough passing runs, and fewer after a failure."""
 
-from __future__ import annotations
-
 from collections.abc import Iterator
 from dataclasses import replace
 from pathlib import Path

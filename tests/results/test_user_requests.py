@@ -1,7 +1,5 @@
 """A Service's errors are judged against its usual range, the fault's allowance and its owner's tolerance."""
 
-from __future__ import annotations
-
 import pytest
 
 from simian_army.core.evidence.real_work import UserRequests

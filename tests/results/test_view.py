@@ -1,7 +1,5 @@
 """Every output shows the same stage and label for a run, at every moment of its life."""
 
-from __future__ import annotations
-
 import json
 import re
 from datetime import timedelta

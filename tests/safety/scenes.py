@@ -1,7 +1,5 @@
 """Targets and scenes for testing guards. All defaults are harmless, so a test sets only what it needs."""
 
-from __future__ import annotations
-
 from collections.abc import Mapping
 from datetime import UTC, datetime, timedelta
 from typing import Any

@@ -1,7 +1,5 @@
 """Faults are denied during a blackout of the fleet or an affected workload, and the reason shows when it ends."""
 
-from __future__ import annotations
-
 import time as host_time
 from collections.abc import Sequence
 from datetime import UTC, date, datetime, time, timedelta

@@ -3,8 +3,6 @@
 This file tests the denial reasons. ``tests/safety/oracle`` checks each limit against the documentation, in random scenes.
 """
 
-from __future__ import annotations
-
 from datetime import date, datetime, timedelta
 from typing import Any
 from zoneinfo import ZoneInfo

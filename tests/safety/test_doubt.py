@@ -1,7 +1,5 @@
 """A guard or a halt source that cannot read what it needs denies the fault."""
 
-from __future__ import annotations
-
 from types import SimpleNamespace
 from zoneinfo import ZoneInfo
 

@@ -3,8 +3,6 @@
 ``tests/safety/oracle`` also checks the verdicts against the documentation, in thousands of random scenes.
 """
 
-from __future__ import annotations
-
 from collections.abc import Mapping
 from dataclasses import replace
 from datetime import datetime, timedelta

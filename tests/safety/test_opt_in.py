@@ -1,7 +1,5 @@
 """A fault is allowed only if its target and blast radius have opted in, with their own or an inherited label."""
 
-from __future__ import annotations
-
 from collections.abc import Mapping
 from dataclasses import replace
 

@@ -1,7 +1,5 @@
 """The `myself` guard detects the ECS task in which the agent runs, and protects it."""
 
-from __future__ import annotations
-
 from pathlib import Path
 
 import pytest

@@ -1,7 +1,5 @@
 """The `policies` guard matches the objects in policy reports to a target's workload."""
 
-from __future__ import annotations
-
 from collections.abc import Sequence
 from typing import Any
 

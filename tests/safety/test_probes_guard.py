@@ -1,7 +1,5 @@
 """The ``probes`` guard denies faults while a configured probe is unhealthy, and includes the probe's result."""
 
-from __future__ import annotations
-
 from collections.abc import Sequence
 from dataclasses import dataclass, field
 

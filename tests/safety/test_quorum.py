@@ -3,8 +3,6 @@
 This file tests the denial reasons. ``tests/safety/oracle`` checks the verdicts against the documentation, with random counts.
 """
 
-from __future__ import annotations
-
 from typing import Any
 
 import pytest

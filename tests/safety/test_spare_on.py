@@ -1,7 +1,5 @@
 """The ``spare-on`` guard, with which an owner exempts an object from faults on certain days."""
 
-from __future__ import annotations
-
 from dataclasses import replace
 from datetime import UTC, datetime
 from zoneinfo import ZoneInfo

@@ -1,7 +1,5 @@
 """Pods that the API server depends on, such as those behind a webhook, are protected from faults."""
 
-from __future__ import annotations
-
 from collections.abc import Mapping, Sequence
 from dataclasses import dataclass, field, replace
 

@@ -1,7 +1,5 @@
 """A monkey's run times are deterministic for a seed, fall inside its window, and have the configured frequency."""
 
-from __future__ import annotations
-
 from datetime import UTC, date, datetime, timedelta
 from itertools import islice, pairwise
 from random import Random

@@ -1,7 +1,5 @@
 """Looking up a monkey by an unknown name lists the available ones."""
 
-from __future__ import annotations
-
 from zoneinfo import ZoneInfo
 
 import pytest

@@ -1,7 +1,5 @@
 """With pacing, each group gets faults at the configured mean interval, and never sooner than the minimum."""
 
-from __future__ import annotations
-
 from collections import Counter
 from collections.abc import Iterator
 from datetime import date, datetime, time, timedelta

@@ -1,7 +1,5 @@
 """The scheduler runs each monkey on time, survives failures, and skips missed runs."""
 
-from __future__ import annotations
-
 import threading
 from collections.abc import Callable, Iterator
 from contextlib import contextmanager

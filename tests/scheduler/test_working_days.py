@@ -1,7 +1,5 @@
 """A cooldown of working days ends at the same local time some working days later."""
 
-from __future__ import annotations
-
 from datetime import UTC, date, datetime, timedelta
 from zoneinfo import ZoneInfo
 

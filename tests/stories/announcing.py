@@ -1,7 +1,5 @@
 """An agent that announces its runs, driven step by step."""
 
-from __future__ import annotations
-
 from collections.abc import Iterator
 from contextlib import contextmanager
 from dataclasses import dataclass

@@ -1,7 +1,5 @@
 """An embedded AWS account with a fleet configured for it."""
 
-from __future__ import annotations
-
 from collections.abc import Iterator
 from contextlib import contextmanager
 from dataclasses import dataclass, field

@@ -1,7 +1,5 @@
 """Third-party plug-ins with typical bugs, which ``test_plugins.py`` installs."""
 
-from __future__ import annotations
-
 import sys
 import threading
 from typing import TYPE_CHECKING, Any

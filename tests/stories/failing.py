@@ -1,7 +1,5 @@
 """A health endpoint that starts failing at the first eviction, which makes a run fail."""
 
-from __future__ import annotations
-
 from collections.abc import Iterator
 from contextlib import contextmanager
 

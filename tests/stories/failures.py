@@ -1,7 +1,5 @@
 """Runs that fail, and faults that cannot be reverted."""
 
-from __future__ import annotations
-
 import re
 import shlex
 from collections.abc import Iterator

@@ -1,7 +1,5 @@
 """A team whose only access is to create GameDay objects in the embedded shop and read their status."""
 
-from __future__ import annotations
-
 import json
 import shlex
 from collections.abc import Iterator

@@ -1,7 +1,5 @@
 """Write, run and interrupt game days in the shop."""
 
-from __future__ import annotations
-
 import json
 import re
 import subprocess

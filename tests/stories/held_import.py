@@ -1,7 +1,5 @@
 """Delay the import of the official Kubernetes client, in a process that has not imported it yet."""
 
-from __future__ import annotations
-
 import sys
 from collections.abc import Callable
 from importlib.machinery import PathFinder

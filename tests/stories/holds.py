@@ -1,7 +1,5 @@
 """End a long hold as soon as the ledger shows what a test needs, so that no test races the real clock."""
 
-from __future__ import annotations
-
 import math
 
 import pytest

@@ -5,8 +5,6 @@ The monkey ``pods`` evicts one pod on weekdays, and ``rules`` checks conformity.
 pod that could not be replaced, and ``PASSED`` recovered.
 """
 
-from __future__ import annotations
-
 from collections.abc import Iterator
 from contextlib import contextmanager
 from dataclasses import dataclass

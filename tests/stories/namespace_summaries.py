@@ -1,7 +1,5 @@
 """Publish the shop's summaries, and read them back."""
 
-from __future__ import annotations
-
 from simian_army.features.summaries.build import summary_publisher
 from simian_army.results.fleet.namespace_summary import NamespaceSummary, WorkloadSummary, decode_summary
 from tests.stories.shop import Shop

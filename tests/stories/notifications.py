@@ -1,7 +1,5 @@
 """The configuration that sends notifications to a test's receiver."""
 
-from __future__ import annotations
-
 
 def notices(url: str, more: str = "") -> str:
     return f'notices: [{{use: apprise, {more}with: {{urls: ["{url}"]}}}}]'

@@ -1,7 +1,5 @@
 """An owner who may only annotate workloads, and a leader that is driven step by step."""
 
-from __future__ import annotations
-
 from collections.abc import Iterator
 from contextlib import contextmanager
 from dataclasses import dataclass

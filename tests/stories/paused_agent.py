@@ -4,8 +4,6 @@
 prints the result after it is resumed.
 """
 
-from __future__ import annotations
-
 import os
 import signal
 import sys

@@ -1,7 +1,5 @@
 """Put summaries and dependency results in place, without running the tests."""
 
-from __future__ import annotations
-
 from datetime import timedelta
 
 from simian_army.app.context import open_context, read_config

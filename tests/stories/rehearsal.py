@@ -1,7 +1,5 @@
 """A dry-run copy of the shop's configuration."""
 
-from __future__ import annotations
-
 from pathlib import Path
 
 from tests.stories.shop import Shop

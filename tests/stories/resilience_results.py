@@ -1,7 +1,5 @@
 """Write the results of resilience tests to the shop's ledger, without running them."""
 
-from __future__ import annotations
-
 from simian_army.app.context import open_context, read_config
 from simian_army.core.events.event import Phase, Run
 from simian_army.core.events.payloads.results import ResilienceData

@@ -1,7 +1,5 @@
 """Enforce RBAC rules on the embedded cluster, which otherwise allows everything."""
 
-from __future__ import annotations
-
 from collections.abc import Iterator, Mapping, Sequence
 from contextlib import contextmanager
 from typing import NamedTuple

@@ -1,7 +1,5 @@
 """Helpers for the immune system's stories: a health endpoint, releases, and a fleet without monkeys."""
 
-from __future__ import annotations
-
 from collections.abc import Iterator
 from contextlib import contextmanager
 from dataclasses import dataclass, field

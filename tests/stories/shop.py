@@ -12,8 +12,6 @@ faults, ``cart`` opted out, and ``search`` did neither (both node-b). A PodDisru
             assert phases(app) == ["intended", "injected", "observed"]
 """
 
-from __future__ import annotations
-
 import json
 import threading
 from collections.abc import Callable, Iterator, Sequence

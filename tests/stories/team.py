@@ -1,7 +1,5 @@
 """Game day participants: one leads it from a test thread or a terminal, and the others send commands."""
 
-from __future__ import annotations
-
 import os
 import re
 import subprocess

@@ -1,7 +1,5 @@
 """A wait shows a countdown on a terminal, and a single plain line in a log."""
 
-from __future__ import annotations
-
 import re
 import sys
 from datetime import timedelta

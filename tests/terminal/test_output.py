@@ -1,7 +1,5 @@
 """Output fits the terminal's width, and wrapped commands can still be pasted."""
 
-from __future__ import annotations
-
 import io
 import shlex
 import subprocess

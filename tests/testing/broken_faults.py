@@ -1,7 +1,5 @@
 """Variants of the fault in ``examples/cut``, each with the one bug that its name describes."""
 
-from __future__ import annotations
-
 from collections.abc import Callable, Sequence
 from dataclasses import replace
 from typing import Any

@@ -1,7 +1,5 @@
 """Each check in the conformance suite fails for a fault kind that violates it, and passes for a correct one."""
 
-from __future__ import annotations
-
 import ast
 import subprocess
 import sys

@@ -1,7 +1,5 @@
 """A benchmark fails if it exceeds a regression limit, but only reports a missed target."""
 
-from __future__ import annotations
-
 from tools.figures import Figure, report_figures
 
 

@@ -1,7 +1,5 @@
 """`make cluster`: start a real control plane with a small shop, print what to try, and clean up on Ctrl-C."""
 
-from __future__ import annotations
-
 import argparse
 import signal
 import sys

@@ -1,7 +1,5 @@
 """Tokens, keys and kubeconfigs, generated for each real cluster."""
 
-from __future__ import annotations
-
 import json
 import secrets
 from collections.abc import Mapping

@@ -1,7 +1,5 @@
 """A plain JSON client for the API server, so that tests do not depend on the client under test."""
 
-from __future__ import annotations
-
 import json
 import ssl
 from collections.abc import Iterator

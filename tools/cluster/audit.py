@@ -1,7 +1,5 @@
 """Read the API server's audit log."""
 
-from __future__ import annotations
-
 import json
 from collections.abc import Iterator, Sequence
 from dataclasses import dataclass

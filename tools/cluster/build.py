@@ -4,8 +4,6 @@ They come from conda-forge if it has them, and are otherwise built from their Go
 this module prepares those that CI needs.
 """
 
-from __future__ import annotations
-
 import fcntl
 import hashlib
 import json

@@ -4,8 +4,6 @@ Nothing on the machine changes, and no packet leaves the namespaces, so images a
 outside, and cannot reach containers or published ports, unless they use ``on_host``.
 """
 
-from __future__ import annotations
-
 import os
 import subprocess
 from collections.abc import Iterator

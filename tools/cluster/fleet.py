@@ -1,7 +1,5 @@
 """A fleet on a real cluster: its configuration and key in a folder, and the commands that use them."""
 
-from __future__ import annotations
-
 import json
 import os
 import re

@@ -1,7 +1,5 @@
 """A test cluster's temporary directory. If its owning process was killed, the next start removes it."""
 
-from __future__ import annotations
-
 import fcntl
 import shutil
 import tempfile

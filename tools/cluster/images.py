@@ -1,7 +1,5 @@
 """Write a container image as a docker-archive, without a registry or docker."""
 
-from __future__ import annotations
-
 import hashlib
 import io
 import json

@@ -8,8 +8,6 @@ rules. Finally, the keeper removes the node's cgroups and directory. This file u
     keeper.py enter NAME PID COMMAND ... runs the command inside them; NAME names the directory and the cgroups
 """
 
-from __future__ import annotations
-
 import contextlib
 import ctypes
 import os

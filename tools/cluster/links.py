@@ -1,7 +1,5 @@
 """A toxiproxy client that lets tests create and inspect proxies without using our own adapter."""
 
-from __future__ import annotations
-
 import json
 from http.client import HTTPConnection
 from typing import Any

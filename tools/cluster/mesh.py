@@ -1,7 +1,5 @@
 """Istio, Envoy Gateway and Gateway API resources on a real API server, without their controllers."""
 
-from __future__ import annotations
-
 from collections.abc import Iterator, Sequence
 from contextlib import AbstractContextManager, contextmanager
 from functools import partial

@@ -1,7 +1,5 @@
 """The Linux namespaces that a real node runs in. All of their processes exit together."""
 
-from __future__ import annotations
-
 import subprocess
 import sys
 from collections.abc import Sequence

@@ -14,8 +14,6 @@ the kernel stops the rest. The next start removes any leftovers.
 Limits: cgroup v1 only, no CNI that enforces policies, no DNS server, no ``netem``.
 """
 
-from __future__ import annotations
-
 import os
 import signal
 import socket

@@ -1,7 +1,5 @@
 """The configuration files of containerd, the kubelet and kube-proxy on a real node."""
 
-from __future__ import annotations
-
 import json
 from dataclasses import dataclass
 from pathlib import Path

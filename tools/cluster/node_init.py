@@ -4,8 +4,6 @@ keeper.py runs it as root, in new mount, network, PID, IPC, UTS and cgroup names
 library.
 """
 
-from __future__ import annotations
-
 import os
 import signal
 import subprocess

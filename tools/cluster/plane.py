@@ -1,7 +1,5 @@
 """A real Kubernetes control plane on loopback. Its nodes and pods are simulated by kwok."""
 
-from __future__ import annotations
-
 from collections.abc import Callable, Iterator, Sequence
 from itertools import count
 from pathlib import Path

@@ -3,8 +3,6 @@
 FD is a listening socket, opened beforehand in the host's network namespace.
 """
 
-from __future__ import annotations
-
 import contextlib
 import socket
 import sys

@@ -1,7 +1,5 @@
 """A real PostgreSQL with its own folder and a free port on loopback. It never runs as root."""
 
-from __future__ import annotations
-
 import os
 import pwd
 import shutil

@@ -1,7 +1,5 @@
 """Run a cluster component as a child process that exits when this process does."""
 
-from __future__ import annotations
-
 import fcntl
 import os
 import random

@@ -1,7 +1,5 @@
 """A real toxiproxy server on a free port of loopback."""
 
-from __future__ import annotations
-
 from http.client import HTTPConnection
 from pathlib import Path
 from typing import Self

@@ -1,7 +1,5 @@
 """Certificates for a real node's components, signed by a certificate authority that is created for each node."""
 
-from __future__ import annotations
-
 import ipaddress
 from collections.abc import Sequence
 from datetime import UTC, datetime

@@ -1,7 +1,5 @@
 """Wait until a condition holds, or fail with a message that names the condition."""
 
-from __future__ import annotations
-
 import threading
 from collections.abc import Callable
 

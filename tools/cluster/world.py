@@ -1,7 +1,5 @@
 """Kubernetes objects for real clusters: nodes, namespaces, Deployments and PodDisruptionBudgets."""
 
-from __future__ import annotations
-
 from typing import Any
 
 Obj = dict[str, Any]

@@ -1,7 +1,5 @@
 """Regenerate the tables in docs/ that are derived from the code. Run by `make docs`."""
 
-from __future__ import annotations
-
 from tools.docs import (
     configuration,
     counters,

@@ -4,8 +4,6 @@ The pages are plain GitHub Markdown, so the navigation is derived from the lists
 directory is the repository, because the manual links to the README, examples and developer notes.
 """
 
-from __future__ import annotations
-
 import re
 from pathlib import Path
 from typing import Any

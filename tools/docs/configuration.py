@@ -1,9 +1,8 @@
 """Generate the tables of configuration keys in docs/reference/configuration.md from the simian.yaml schema."""
 
-from __future__ import annotations
-
 import inspect
 import re
+from annotationlib import Format
 from collections.abc import Callable, Iterator, Mapping
 from datetime import timedelta
 from enum import Enum
@@ -93,7 +92,7 @@ def part(name: str) -> str:
         for key in fields_of(known)
     }
     for key, field in fields_of(section).items():
-        if key in shared and key not in vars(section)["__annotations__"]:  # the table of that section has it
+        if key in shared and field.section is not section:  # the table of that section has it
             continue
         if section is Settings and key in GENERATED:
             continue
@@ -110,7 +109,7 @@ def _parameters() -> Iterator[tuple[str, ...]]:
         if not plugin.origin.startswith("simian-army "):
             continue
         make: Any = plugin.make
-        defaults = inspect.signature(make).parameters
+        defaults = inspect.signature(make, annotation_format=Format.STRING).parameters
         for name, meaning in documented_parameters(make).items():
             passed_on = defaults[name].kind is inspect.Parameter.VAR_KEYWORD
             key, default = ("others", "") if passed_on else (f"`{name}`", _quoted(defaults[name].default))

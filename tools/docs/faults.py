@@ -1,7 +1,5 @@
 """Generate the fault reference in docs/reference/faults.md."""
 
-from __future__ import annotations
-
 import inspect
 import re
 from collections.abc import Iterator, Mapping, Sequence

@@ -1,7 +1,5 @@
 """Generate the table of guards in docs/concepts/safety.md from their class docstrings."""
 
-from __future__ import annotations
-
 import re
 
 from simian_army.app.guard_tables import LISTED_GUARDS

@@ -1,7 +1,5 @@
 """Generate the installation commands, which use a clone until pyproject.toml names a public repository."""
 
-from __future__ import annotations
-
 from tools.docs.tables import DOCS
 from tools.packaging import project
 

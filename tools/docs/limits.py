@@ -1,7 +1,5 @@
 """Generate the table of input limits from the constants that enforce them."""
 
-from __future__ import annotations
-
 from collections.abc import Iterator
 
 from simian_army.agent.web import server

@@ -1,7 +1,5 @@
 """Generate the table of alerts in docs/guides/monitoring.md from the chart's alerting rules."""
 
-from __future__ import annotations
-
 import yaml
 
 from tools.docs.tables import DOCS, table

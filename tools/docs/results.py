@@ -1,7 +1,5 @@
 """Generate the list of what fails a run from the rules in ``results/verdict/rules.py``."""
 
-from __future__ import annotations
-
 from simian_army.results.verdict.rules import FAILURE_RULES
 from tools.docs.tables import DOCS
 

@@ -1,7 +1,5 @@
 """Run the README's configuration for a month on an embedded cluster, with a clock that skips the idle time."""
 
-from __future__ import annotations
-
 import io
 import json
 import os

@@ -6,8 +6,6 @@
 - ``python -m tools.docs.screenshot REPORT.html`` writes docs/report.svg from the HTML report of a real `simian test`.
 """
 
-from __future__ import annotations
-
 import re
 import shutil
 import subprocess

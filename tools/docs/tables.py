@@ -3,8 +3,6 @@
 A page marks each generated table with a comment, ``<!-- table: NAME -->``. The text around it is not generated.
 """
 
-from __future__ import annotations
-
 import re
 from collections.abc import Callable, Iterable, Sequence
 from pathlib import Path

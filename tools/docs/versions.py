@@ -3,8 +3,6 @@
 These are the chart, the images and commands in docs/, the example pipelines and the GitLab job templates.
 """
 
-from __future__ import annotations
-
 import re
 
 from tools.docs.tables import DOCS

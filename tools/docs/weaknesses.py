@@ -1,7 +1,5 @@
 """Generate a section for each weakness from the registry of checks."""
 
-from __future__ import annotations
-
 from collections.abc import Iterator
 from itertools import groupby
 from typing import Any

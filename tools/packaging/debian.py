@@ -3,8 +3,6 @@
 `make lock` writes the newest versions to debian.lock.
 """
 
-from __future__ import annotations
-
 import hashlib
 import io
 import re

@@ -1,7 +1,5 @@
 """A build hook that turns the README into the package's description, where relative links would be broken."""
 
-from __future__ import annotations
-
 import re
 from pathlib import Path
 from typing import Any

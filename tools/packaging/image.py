@@ -3,8 +3,6 @@
 The image has Python, the locked dependencies and this project, but no shell and no package manager.
 """
 
-from __future__ import annotations
-
 import platform
 import shutil
 import sys

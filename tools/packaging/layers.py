@@ -3,8 +3,6 @@
 The image's own Python runs this file, so the output is byte-for-byte reproducible on every machine.
 """
 
-from __future__ import annotations
-
 import gzip
 import importlib
 import os

@@ -1,7 +1,5 @@
 """Write container images to an OCI archive: https://github.com/opencontainers/image-spec."""
 
-from __future__ import annotations
-
 import gzip
 import hashlib
 import io

@@ -1,7 +1,5 @@
 """The project's metadata from pyproject.toml, and its Python package."""
 
-from __future__ import annotations
-
 import os
 import shutil
 import subprocess

@@ -3,8 +3,6 @@
 The build is reproducible: the same commit gives the same bytes, regardless of the date or directory.
 """
 
-from __future__ import annotations
-
 import hashlib
 import json
 import os

@@ -1,7 +1,5 @@
 """A build hook that replaces the manual's links to files that the wheel does not include."""
 
-from __future__ import annotations
-
 import re
 from pathlib import Path
 from tempfile import TemporaryDirectory

@@ -1,7 +1,5 @@
 """A fake fault kind and a minimal context, to run the engine without a platform."""
 
-from __future__ import annotations
-
 from collections.abc import Callable, Mapping
 from dataclasses import dataclass, field
 from typing import Any, ClassVar

@@ -1,7 +1,5 @@
 """Simulate faults and releases, with and without harm, to measure how often the judge is wrong."""
 
-from __future__ import annotations
-
 import math
 from collections import Counter
 from collections.abc import Iterator

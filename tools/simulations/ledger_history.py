@@ -1,7 +1,5 @@
 """Fill a ledger with a synthetic fleet history, using the same events that an agent writes."""
 
-from __future__ import annotations
-
 from collections.abc import Iterable, Iterator
 from datetime import datetime, timedelta
 from itertools import chain, islice

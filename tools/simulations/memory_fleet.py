@@ -1,7 +1,5 @@
 """A fleet with in-memory targets, real guards and a real ledger, for measuring how long planning takes."""
 
-from __future__ import annotations
-
 from collections.abc import Collection, Iterable, Iterator, Sequence
 from contextlib import contextmanager
 from dataclasses import dataclass

@@ -4,8 +4,6 @@ Each has two latency metrics, which may rise by 10 %, and an error rate, which m
 other settings are a comparison's defaults.
 """
 
-from __future__ import annotations
-
 import math
 import statistics
 from collections import Counter

@@ -9,8 +9,6 @@ A node or a Docker engine starts only if something needs it: `--kinds local` nee
 Queue workers run locally; `--services worker` runs them alone.
 """
 
-from __future__ import annotations
-
 import argparse
 import signal
 import sys

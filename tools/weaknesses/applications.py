@@ -4,8 +4,6 @@ None of those sources sets a grace period or a preStop hook, so Kubernetes' defa
 its database when it starts, and none needs to log its clients in for the routes listed here.
 """
 
-from __future__ import annotations
-
 from dataclasses import replace
 from pathlib import Path
 

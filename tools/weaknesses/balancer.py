@@ -1,7 +1,5 @@
 """A real load balancer on loopback: HAProxy in front of one HTTP backend."""
 
-from __future__ import annotations
-
 import os
 import signal
 from collections.abc import Iterator

@@ -3,8 +3,6 @@
 No run may pass a weak service or accuse a sound one, and at least 90 % must give a verdict. This needs root.
 """
 
-from __future__ import annotations
-
 import argparse
 import json
 import os

@@ -1,7 +1,5 @@
 """Measure the CPU load during a run, both to pace its jobs and to show whether the machine was overloaded."""
 
-from __future__ import annotations
-
 import os
 from pathlib import Path
 from typing import NamedTuple

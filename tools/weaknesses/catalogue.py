@@ -3,8 +3,6 @@
 To add software, describe it in a module with ``IMAGES`` and ``ENTRIES``, and list those here.
 """
 
-from __future__ import annotations
-
 from collections.abc import Iterator
 
 from tools.weaknesses import applications, framework_images, frameworks, images, process_services

@@ -1,7 +1,5 @@
 """Run ``simian test --compose`` on a service, with the same images and settings as on the node."""
 
-from __future__ import annotations
-
 import json
 from collections.abc import Iterator, Sequence
 from contextlib import contextmanager

@@ -1,7 +1,5 @@
 """The stock frameworks as images and local programs. Versions are pinned next to their source, or are Debian's."""
 
-from __future__ import annotations
-
 import json
 import re
 import shutil

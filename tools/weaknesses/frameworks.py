@@ -3,8 +3,6 @@
 Every advised version has the preStop patch. ADVISED=1 turns on the changes to its code in programs/frameworks/.
 """
 
-from __future__ import annotations
-
 from collections.abc import Iterator
 from dataclasses import replace
 

@@ -1,7 +1,5 @@
 """How a container image is described and cached, and the images of our own services and the real servers."""
 
-from __future__ import annotations
-
 import hashlib
 from collections.abc import Callable, Mapping
 from dataclasses import dataclass, field

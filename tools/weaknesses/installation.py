@@ -1,7 +1,5 @@
 """Install software by package name into the cache, once for each set of versions."""
 
-from __future__ import annotations
-
 import fcntl
 import hashlib
 import shutil

@@ -1,7 +1,5 @@
 """Run long jobs as the machine has capacity, and print each result as it arrives."""
 
-from __future__ import annotations
-
 import threading
 import traceback
 from collections.abc import Callable, Iterator, Sequence

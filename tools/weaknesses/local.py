@@ -4,8 +4,6 @@ Each run has a network namespace of its own, in which the real servers listen on
 options for HTTPS, hooks, a grace period, TCP and startup probes or the probes' timing, so those settings are left out.
 """
 
-from __future__ import annotations
-
 import ctypes
 import json
 import os

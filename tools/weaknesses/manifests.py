@@ -1,7 +1,5 @@
 """The Deployment of a service under test."""
 
-from __future__ import annotations
-
 from tools.cluster.api import Obj
 from tools.cluster.node import container, pod_spec
 from tools.cluster.node_init import ADDRESS

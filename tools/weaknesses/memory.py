@@ -1,7 +1,5 @@
 """Measure the peak memory usage of the test pods' sidecars."""
 
-from __future__ import annotations
-
 import re
 from contextlib import suppress
 from pathlib import Path

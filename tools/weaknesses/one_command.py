@@ -3,8 +3,6 @@
 These criteria were fixed before anything was measured. Do not adjust them to a result.
 """
 
-from __future__ import annotations
-
 from collections.abc import Iterator, Sequence
 from dataclasses import replace
 

@@ -3,8 +3,6 @@
 They have no probes, since only a kubelet could provide the reference for those.
 """
 
-from __future__ import annotations
-
 from collections.abc import Iterator
 from dataclasses import replace
 from pathlib import Path

@@ -1,7 +1,5 @@
 """The folder in which a comparison stores each result as it arrives, and what a result of ``simian test`` says."""
 
-from __future__ import annotations
-
 import hashlib
 from collections import defaultdict
 from collections.abc import Iterator

@@ -1,7 +1,5 @@
 """Compare the results of ``simian test`` with the real failures, and the totals with their targets."""
 
-from __future__ import annotations
-
 from collections.abc import Callable, Iterable, Iterator, Mapping, Sequence
 from dataclasses import dataclass
 from statistics import fmean

@@ -1,7 +1,5 @@
 """Choose services from the catalogue, and plan their trials."""
 
-from __future__ import annotations
-
 from collections.abc import Collection, Sequence
 from fnmatch import fnmatchcase
 from typing import NamedTuple, get_args

@@ -1,7 +1,5 @@
 """How a service under test is described, the real servers that it can depend on, and pairs of our own services."""
 
-from __future__ import annotations
-
 from collections.abc import Mapping
 from dataclasses import dataclass, field, replace
 from typing import Literal

@@ -1,7 +1,5 @@
 """Namespaces on real nodes in which services are deployed, and tested with ``simian test``."""
 
-from __future__ import annotations
-
 import json
 import os
 import shutil

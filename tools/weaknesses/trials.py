@@ -1,7 +1,5 @@
 """Run ``simian test`` on each service, and check each printed patch on the real Deployment in a real failure."""
 
-from __future__ import annotations
-
 import os
 import subprocess
 import threading

@@ -1,7 +1,5 @@
 """Warn if faults by hand bypass a limit that the platform team has set for a monkey."""
 
-from __future__ import annotations
-
 from collections.abc import Iterator
 from typing import TYPE_CHECKING
 

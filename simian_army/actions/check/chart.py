@@ -3,8 +3,6 @@
 The chart's pre-upgrade hook runs this check, so that a mistake in the values stops the upgrade instead of the agents.
 """
 
-from __future__ import annotations
-
 from pathlib import Path
 from typing import TYPE_CHECKING, Any, cast
 

@@ -4,8 +4,6 @@ Changing `ledger` in the configuration starts an empty ledger. The earlier ledge
 faults are then lost, unless they are copied with `simian audit copy`.
 """
 
-from __future__ import annotations
-
 from collections.abc import Iterator
 from contextlib import suppress
 from pathlib import Path

@@ -3,8 +3,6 @@
 Each warning is ``(configuration key, problem, suggestion)``.
 """
 
-from __future__ import annotations
-
 from collections.abc import Iterator, Mapping, Sequence
 from typing import TYPE_CHECKING
 

@@ -1,7 +1,5 @@
 """Check that the guards' dependencies work: plug-ins, calendars, probes and judges."""
 
-from __future__ import annotations
-
 from collections import Counter
 from collections.abc import Iterator, Mapping, Sequence
 from contextlib import suppress

@@ -1,7 +1,5 @@
 """Before any fault is injected, check that we are connected to the configured cluster, AWS account or proxy server."""
 
-from __future__ import annotations
-
 from typing import TYPE_CHECKING
 
 from simian_army.app.guards import configured_identities

@@ -1,7 +1,5 @@
 """Report how each opted-in workload can be measured, or what it lacks, and which of its annotations are invalid."""
 
-from __future__ import annotations
-
 from collections import defaultdict
 from collections.abc import Iterator, Mapping, Sequence
 from functools import partial

@@ -1,7 +1,5 @@
 """Check the ``notices`` section for ``simian check``: each notifier's setup, subscriptions and delivery."""
 
-from __future__ import annotations
-
 from collections.abc import Iterator, Sequence
 from typing import TYPE_CHECKING
 

@@ -3,8 +3,6 @@
 `simian check` prints each such setting as a warning marked with ``?``. The code calls these warnings *questions*.
 """
 
-from __future__ import annotations
-
 import re
 from collections.abc import Iterable, Iterator, Mapping, Sequence
 from contextlib import suppress

@@ -1,7 +1,5 @@
 """Warn if the fault budget or a minimum size prevents a monkey from covering all of its workloads."""
 
-from __future__ import annotations
-
 from collections import Counter, defaultdict
 from collections.abc import Iterator, Mapping, Sequence
 from datetime import timedelta

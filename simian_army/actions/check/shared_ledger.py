@@ -1,7 +1,5 @@
 """Find other fleets that use the same ledger as this one, and therefore share its halts, limits and active faults."""
 
-from __future__ import annotations
-
 from collections.abc import Callable, Iterable, Iterator
 from contextlib import suppress
 from datetime import timedelta

@@ -4,8 +4,6 @@ A request that nobody waits for must not start a fault. Until the run's first fa
 sender therefore withdraws its request whenever it stops waiting. ``ledger/withdrawals.py`` decides which came first.
 """
 
-from __future__ import annotations
-
 import secrets
 import threading
 from collections.abc import Callable, Iterator

@@ -1,7 +1,5 @@
 """A person's request for one run, which either the agent or this process carries out."""
 
-from __future__ import annotations
-
 from datetime import timedelta
 from typing import TYPE_CHECKING
 

@@ -1,7 +1,5 @@
 """Run a request until its faults have ended, for callers that show the run's state rather than each event."""
 
-from __future__ import annotations
-
 import threading
 from collections.abc import Callable
 from contextlib import suppress

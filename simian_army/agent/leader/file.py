@@ -1,7 +1,5 @@
 """A leader lease for agents on the same machine, implemented by locking a file next to the ledger."""
 
-from __future__ import annotations
-
 import fcntl
 import json
 import os

@@ -3,8 +3,6 @@
 The agents must use the same API server, but they can run on different machines.
 """
 
-from __future__ import annotations
-
 import math
 from collections.abc import Callable, Mapping
 from contextlib import suppress

@@ -7,8 +7,6 @@ The Kubernetes client library also implements leader election, but it lets a lea
 working.
 """
 
-from __future__ import annotations
-
 import threading
 from contextlib import suppress
 from datetime import datetime, timedelta

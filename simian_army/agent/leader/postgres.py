@@ -3,8 +3,6 @@
 This is for agents that share a ledger database but do not share a Kubernetes cluster.
 """
 
-from __future__ import annotations
-
 import hashlib
 import os
 import threading

@@ -4,8 +4,6 @@ Neither Argo Rollouts nor Flagger sends a start time, so the time of the first r
 The state is held only in memory, so the current step starts over after a restart.
 """
 
-from __future__ import annotations
-
 from collections.abc import Hashable
 
 from msgspec import Struct, field

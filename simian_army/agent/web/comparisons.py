@@ -4,8 +4,6 @@ The two supported tools read the verdict differently. Argo Rollouts reads the bo
 treats a non-JSON 200 response as a success. Flagger checks only the status code, so its webhooks return 200 or 409.
 """
 
-from __future__ import annotations
-
 import asyncio
 import re
 from collections.abc import Mapping

@@ -4,8 +4,6 @@ Nearly every agent serves these routes, so they use a bare ASGI application to s
 and thread pool would need.
 """
 
-from __future__ import annotations
-
 import asyncio
 import logging
 import socket

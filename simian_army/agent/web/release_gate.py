@@ -1,7 +1,5 @@
 """The HTTP equivalent of `simian ready`, which pipelines and Argo CD hooks call before a release."""
 
-from __future__ import annotations
-
 import threading
 from collections.abc import Callable
 from http import HTTPStatus

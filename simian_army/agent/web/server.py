@@ -3,8 +3,6 @@
 Connection limits and timeouts prevent slow or idle clients from locking out other clients.
 """
 
-from __future__ import annotations
-
 import asyncio
 import hmac
 import socket

@@ -1,7 +1,5 @@
 """Read the workloads and results for the coverage table, for commands, reports, metrics and the console."""
 
-from __future__ import annotations
-
 from collections.abc import Callable, Collection, Sequence
 from typing import TYPE_CHECKING
 

@@ -1,7 +1,5 @@
 """Describe the blackout that is in effect, for ``simian status`` and the console."""
 
-from __future__ import annotations
-
 from collections.abc import Mapping, Sequence
 from datetime import datetime
 from typing import Any

@@ -1,7 +1,5 @@
 """Find the workloads that use a dependency, in the ledger, their published summaries and their manifests."""
 
-from __future__ import annotations
-
 from collections import defaultdict
 from collections.abc import Container, Iterator, Mapping, Sequence
 from datetime import datetime

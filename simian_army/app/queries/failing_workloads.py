@@ -1,7 +1,5 @@
 """Read the failing workloads: their failures from the ledger, and their current owners from the platforms."""
 
-from __future__ import annotations
-
 from collections.abc import Collection, Iterator, Mapping, Sequence
 from contextlib import ExitStack, suppress
 from functools import partial

@@ -1,7 +1,5 @@
 """Call the guards whose denials last until someone changes a workload, but that need more data than its labels."""
 
-from __future__ import annotations
-
 from msgspec import Struct, field
 
 from simian_army.core.model.entities import Decision, Fault, Target

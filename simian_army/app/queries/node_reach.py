@@ -1,7 +1,5 @@
 """Find the workloads that a monkey may reach through their nodes, without listing the pods of each node in turn."""
 
-from __future__ import annotations
-
 from collections.abc import Iterator, Mapping, Sequence
 from typing import NamedTuple
 

@@ -1,7 +1,5 @@
 """Estimate when each monkey runs and how often a workload gets its turn, without simulating the runs."""
 
-from __future__ import annotations
-
 from collections.abc import Iterator, Sequence
 from datetime import datetime, timedelta
 from itertools import groupby, takewhile

@@ -1,7 +1,5 @@
 """Find schedules that are valid, but never inject a fault or do not keep their interval."""
 
-from __future__ import annotations
-
 from collections.abc import Iterator, Sequence
 from contextlib import suppress
 from datetime import datetime, time, timedelta

@@ -4,8 +4,6 @@ This repeats the first two steps of a run. A run cannot supply the decisions: it
 target, and recording a decision for every workload would slow down its selection.
 """
 
-from __future__ import annotations
-
 from collections import defaultdict
 from collections.abc import Callable, Iterator, Mapping, Sequence
 from datetime import UTC, datetime

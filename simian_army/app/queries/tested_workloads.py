@@ -1,7 +1,5 @@
 """Find the AWS workloads that have results, although no monkey may select them. A fault by hand needs no monkey."""
 
-from __future__ import annotations
-
 import re
 from collections.abc import Iterable, Mapping
 

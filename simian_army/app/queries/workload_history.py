@@ -1,7 +1,5 @@
 """Follow the ledger, and keep each workload's latest faults, its latest denial and its failures."""
 
-from __future__ import annotations
-
 import json
 from collections import defaultdict, deque
 from collections.abc import Callable, Iterable, Sequence

@@ -1,7 +1,5 @@
 """Read what ``view_workload`` needs for a single workload, for `simian why` and the console."""
 
-from __future__ import annotations
-
 from collections.abc import Iterable, Sequence
 from contextlib import ExitStack
 

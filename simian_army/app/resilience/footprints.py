@@ -1,7 +1,5 @@
 """Supply the ``overlap`` guard with each workload's footprint."""
 
-from __future__ import annotations
-
 from collections.abc import Mapping
 from math import inf
 from threading import Lock

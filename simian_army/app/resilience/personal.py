@@ -4,8 +4,6 @@ Each cluster has a folder in the user's state directory, with a configuration, a
 a real file, because the watchdog is another process and must be able to read it.
 """
 
-from __future__ import annotations
-
 import hashlib
 import os
 import secrets

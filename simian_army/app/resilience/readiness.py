@@ -1,7 +1,5 @@
 """Add a workload's weaknesses to the result of `simian ready`. They never change that result."""
 
-from __future__ import annotations
-
 from collections.abc import Callable, Mapping
 from datetime import date
 

@@ -4,8 +4,6 @@ A dependency is removed if its Service is gone, or if it was found in the manife
 to it. Whatever cannot be read proves nothing, and neither does the absence of a connection.
 """
 
-from __future__ import annotations
-
 from collections import defaultdict
 from collections.abc import Collection, Iterator, Mapping, Sequence
 from contextlib import suppress

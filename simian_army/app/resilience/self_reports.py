@@ -1,7 +1,5 @@
 """Read the summaries that `simian test` has published on workloads, and compare them with the workloads' state."""
 
-from __future__ import annotations
-
 from collections.abc import Iterator, Mapping, Sequence
 from contextlib import suppress
 from datetime import datetime

@@ -4,8 +4,6 @@ The ledger holds what was true at the time of a test. Every view reads it throug
 exemptions and leaves out the dependencies that a workload no longer has.
 """
 
-from __future__ import annotations
-
 from collections.abc import Collection, Iterable, Mapping
 from datetime import date
 from functools import partial

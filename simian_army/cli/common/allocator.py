@@ -1,7 +1,5 @@
 """Limit the memory of a long-running process with many threads."""
 
-from __future__ import annotations
-
 import gc
 import os
 import platform

@@ -1,7 +1,5 @@
 """Read and print the unfinished game days, scheduled runs and announced faults for ``simian status``."""
 
-from __future__ import annotations
-
 from collections.abc import Mapping, Sequence
 from datetime import datetime, tzinfo
 from typing import TYPE_CHECKING, Any

@@ -1,7 +1,5 @@
 """Print the comparison of two releases: a row per metric, the regressions since the baseline, and the verdict."""
 
-from __future__ import annotations
-
 from shlex import quote
 
 import msgspec

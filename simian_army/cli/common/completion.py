@@ -3,8 +3,6 @@
 Completion never reads secrets or contacts servers. If the configuration is invalid, no names from it are suggested.
 """
 
-from __future__ import annotations
-
 from pathlib import Path
 from typing import Annotated
 

@@ -1,7 +1,5 @@
 """Collect every ``-c`` option on a command line. By default the parser keeps only the last one."""
 
-from __future__ import annotations
-
 import os
 from collections.abc import Collection, Iterable, Sequence
 from dataclasses import replace

@@ -1,7 +1,5 @@
 """Summarise why workloads get no faults, for ``simian plan`` and ``simian why``."""
 
-from __future__ import annotations
-
 from collections import defaultdict
 from collections.abc import Mapping, Sequence
 

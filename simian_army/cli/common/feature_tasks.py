@@ -1,7 +1,5 @@
 """Give the agent the background tasks of the features that its configuration turns on."""
 
-from __future__ import annotations
-
 from simian_army.agent.agent import LeaderTask
 from simian_army.agent.revisions import RevisionReader
 from simian_army.app.build import App

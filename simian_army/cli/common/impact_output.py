@@ -1,7 +1,5 @@
 """Print the result of ``simian coverage --dependency``."""
 
-from __future__ import annotations
-
 from simian_army.core.util.text import printable
 from simian_army.report import dependency_impact as text
 from simian_army.results.fleet.dependency_impact import Impact

@@ -1,7 +1,5 @@
 """Say whose faults are real, for `simian check` and `simian run`."""
 
-from __future__ import annotations
-
 from simian_army.config.schema import Settings
 from simian_army.core.plugins.discovery import CONFORMITY
 from simian_army.core.util.text import join_first

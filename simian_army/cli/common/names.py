@@ -1,7 +1,5 @@
 """Shorten the workload names in details and advice, just before they are printed."""
 
-from __future__ import annotations
-
 import re
 
 from simian_army.core.util.printed_commands import SHELL_COMMANDS

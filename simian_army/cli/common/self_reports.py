@@ -1,7 +1,5 @@
 """The self-reported test results that ``simian why`` shows for a workload or a namespace."""
 
-from __future__ import annotations
-
 from collections.abc import Mapping
 from datetime import datetime
 

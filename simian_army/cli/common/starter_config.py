@@ -1,7 +1,5 @@
 """The text of the configuration that `simian init` writes."""
 
-from __future__ import annotations
-
 import json
 import shlex
 from string import Template

@@ -1,7 +1,5 @@
 """Print a fleet's summary for ``simian status``: the headline, what holds the fleet back, and the failing workloads."""
 
-from __future__ import annotations
-
 from collections import Counter
 from collections.abc import Sequence
 from datetime import datetime, tzinfo

@@ -1,7 +1,5 @@
 """Point a likely mistake on the command line to the right option."""
 
-from __future__ import annotations
-
 import shlex
 from collections.abc import Collection, Sequence
 from typing import Any

@@ -1,7 +1,5 @@
 """Parse the plug-in's command line, and refuse whatever cannot work in the agent's pod."""
 
-from __future__ import annotations
-
 import shlex
 from collections.abc import Iterator, Mapping, Sequence
 from itertools import islice

@@ -1,7 +1,5 @@
 """Run a command in the agent's pod, and connect it to this machine's terminal and files."""
 
-from __future__ import annotations
-
 import os
 import signal
 import subprocess

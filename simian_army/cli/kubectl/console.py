@@ -1,7 +1,5 @@
 """``kubectl simian console``: forward a loopback port to the console that the agent already serves."""
 
-from __future__ import annotations
-
 import io
 import select
 import socket

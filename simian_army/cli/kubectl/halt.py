@@ -1,7 +1,5 @@
 """Halt a fleet whose agents cannot be reached, by annotating the ConfigMap that they watch."""
 
-from __future__ import annotations
-
 from contextlib import suppress
 
 from simian_army.config.halt import HALT_CONFIGMAP

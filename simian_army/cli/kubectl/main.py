@@ -1,7 +1,5 @@
 """The entry point of ``kubectl simian``: check the command, find the agent, and run the command there."""
 
-from __future__ import annotations
-
 import io
 import sys
 from collections.abc import Sequence

@@ -8,8 +8,6 @@ different releases, so new fields need defaults, and both sides compare their pr
 (``core/model/protocol_version.py``).
 """
 
-from __future__ import annotations
-
 import math
 import os
 import select

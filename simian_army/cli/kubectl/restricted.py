@@ -1,7 +1,5 @@
 """Run an operator's command in a restricted session, under the name that the API server has vouched for."""
 
-from __future__ import annotations
-
 from simian_army.actions.allowlist import require_allowed
 from simian_army.cli.commands import app
 from simian_army.core.model.restricted_operators import TICKET_COMMAND

@@ -1,7 +1,5 @@
 """Run one command in the agent's pod, connected to the terminal and the files of a ``kubectl simian`` user."""
 
-from __future__ import annotations
-
 import io
 import os
 import signal

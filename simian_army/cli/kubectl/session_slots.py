@@ -4,8 +4,6 @@ Sessions share the agent's memory limit, and exceeding it would kill the agent. 
 their own slots, so that they never keep out the commands that only answer a question, or the other way round.
 """
 
-from __future__ import annotations
-
 import fcntl
 import os
 import tempfile

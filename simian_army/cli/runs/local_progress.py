@@ -1,7 +1,5 @@
 """Follow a run that `simian once` or `simian inject` has started in this process, and print its progress."""
 
-from __future__ import annotations
-
 import threading
 from typing import TYPE_CHECKING
 

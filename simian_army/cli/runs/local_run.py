@@ -1,7 +1,5 @@
 """Execute `simian once` or `simian inject` in this process when no agent is running."""
 
-from __future__ import annotations
-
 from collections.abc import Iterator, Sequence
 from contextlib import ExitStack, contextmanager
 from functools import partial

@@ -1,7 +1,5 @@
 """Save the reports of `simian once`."""
 
-from __future__ import annotations
-
 from collections.abc import Sequence
 from pathlib import Path
 

@@ -3,8 +3,6 @@
 If no agent is running, the run happens in the CLI process, and `local_progress.py` prints its progress instead.
 """
 
-from __future__ import annotations
-
 import threading
 from datetime import datetime
 

@@ -3,8 +3,6 @@
 They are in a separate module so that the output code does not have to be imported at start-up.
 """
 
-from __future__ import annotations
-
 from collections.abc import Sequence
 from datetime import timedelta
 from pathlib import Path

@@ -1,7 +1,5 @@
 """Start the run of `simian once` or `simian inject`: through the agent, or in this process if no agent is running."""
 
-from __future__ import annotations
-
 from concurrent.futures import wait
 from functools import partial
 from typing import TYPE_CHECKING

@@ -4,8 +4,6 @@ Users can start a game day from one of the console's configured files. They can 
 stop, to any running game day, even one that was started elsewhere.
 """
 
-from __future__ import annotations
-
 import threading
 from collections.abc import Iterator
 from concurrent.futures import FIRST_COMPLETED, Future, wait

@@ -1,7 +1,5 @@
 """Summarise a game day's current activity in one line, with a countdown to the next event."""
 
-from __future__ import annotations
-
 from datetime import timedelta
 from math import ceil
 

@@ -3,8 +3,6 @@
 A probe can belong to the whole game day, to one step, or to the monkey that a step runs.
 """
 
-from __future__ import annotations
-
 from collections.abc import Iterator, Sequence
 from datetime import UTC, datetime
 from xml.etree.ElementTree import Element

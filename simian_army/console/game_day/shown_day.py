@@ -1,7 +1,5 @@
 """Load a game day from the ledger for display in the console. The game day may be running in another process."""
 
-from __future__ import annotations
-
 from collections.abc import Mapping, Sequence
 from datetime import datetime, tzinfo
 

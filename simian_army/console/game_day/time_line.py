@@ -4,8 +4,6 @@ Recoveries and manual confirmations take an unpredictable time, so planned steps
 instant, and a wait for confirmation is drawn with an arbitrary width. The axis shows no times after such a wait.
 """
 
-from __future__ import annotations
-
 from collections.abc import Iterator, Sequence
 from datetime import datetime, timedelta
 from itertools import zip_longest

@@ -1,7 +1,5 @@
 """Build the *game day* view: the current or latest game day, earlier ones, and those that can be started."""
 
-from __future__ import annotations
-
 from collections.abc import Iterator, Mapping, Sequence
 from datetime import datetime
 from functools import partial

@@ -1,7 +1,5 @@
 """The button that runs `simian test` on a workload. The test runs in a thread, and stops when the console exits."""
 
-from __future__ import annotations
-
 import threading
 from concurrent.futures import FIRST_COMPLETED, Future, wait
 from datetime import datetime

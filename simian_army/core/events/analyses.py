@@ -1,7 +1,5 @@
 """Identify the events that record why a run, or one of its workloads, failed."""
 
-from __future__ import annotations
-
 from collections.abc import Iterable
 
 from simian_army.core.events.event import AuditEvent, Phase

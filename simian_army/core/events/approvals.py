@@ -1,7 +1,5 @@
 """Faults that wait for manual approval, and the annotation or event that approves them."""
 
-from __future__ import annotations
-
 import re
 from collections.abc import Iterable, Sequence
 from datetime import datetime, timedelta

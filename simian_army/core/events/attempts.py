@@ -1,7 +1,5 @@
 """Summaries of past faults, of stopped groups and of the budget that those faults have spent."""
 
-from __future__ import annotations
-
 from collections.abc import Mapping, Sequence
 from datetime import datetime
 

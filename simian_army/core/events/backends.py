@@ -1,7 +1,5 @@
 """Protocols for the engine's backends: the ledger, lease, watchdog, halt switch and event spool."""
 
-from __future__ import annotations
-
 from collections.abc import Callable, Collection, Iterable, Iterator, Mapping, Sequence
 from datetime import datetime
 from typing import Any, Protocol

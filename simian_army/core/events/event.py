@@ -1,7 +1,5 @@
 """Audit ledger events, and the fault, run and group summaries built from them."""
 
-from __future__ import annotations
-
 import hashlib
 import json
 import logging

@@ -1,7 +1,5 @@
 """Convert faults, decisions and findings to the payloads of their events, and back."""
 
-from __future__ import annotations
-
 from collections.abc import Iterable, Sequence
 from datetime import datetime, timedelta
 from typing import Any

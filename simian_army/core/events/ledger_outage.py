@@ -1,7 +1,5 @@
 """Let a command that waits for a run continue through a short outage of the ledger, such as a database restart."""
 
-from __future__ import annotations
-
 from collections.abc import Iterator
 from contextlib import contextmanager
 

@@ -7,8 +7,6 @@ Only Kubernetes needs this check. On AWS and toxiproxy, a target's ID includes i
 or the server), so those platforms detect a wrong connection themselves and raise ``WrongPlace``.
 """
 
-from __future__ import annotations
-
 from collections.abc import Mapping, Sequence
 from contextlib import suppress
 from typing import Protocol, runtime_checkable

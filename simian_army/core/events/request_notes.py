@@ -4,8 +4,6 @@ Both are stored as REQUESTED events that name no run and respond to no request, 
 and their commands do not mistake them for a run's progress.
 """
 
-from __future__ import annotations
-
 from simian_army.core.events.event import AuditEvent, EventFactory, Phase
 from simian_army.core.events.payloads.fleet import RequestData
 from simian_army.core.model.entities import Decision

@@ -1,7 +1,5 @@
 """The stored outcomes of a fault, and each event's severity."""
 
-from __future__ import annotations
-
 from simian_army.core.events.event import AuditEvent, Phase
 from simian_army.core.events.payloads.findings import FindingData
 from simian_army.core.events.payloads.results import OutcomeData

@@ -1,7 +1,5 @@
 """The result of checking that an alert fires during a fault. The ledger stores these types, so rename nothing."""
 
-from __future__ import annotations
-
 from typing import Literal
 
 from simian_army.core.util.values import Value

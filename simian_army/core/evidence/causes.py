@@ -1,7 +1,5 @@
 """The cause of a workload's failure. The ledger stores these types, so rename nothing."""
 
-from __future__ import annotations
-
 from enum import StrEnum
 
 from simian_army.core.util.values import Value

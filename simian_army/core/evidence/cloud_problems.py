@@ -3,8 +3,6 @@
 All messages come from AWS, and may quote names that a tenant chose, so they are untrusted text.
 """
 
-from __future__ import annotations
-
 from typing import Literal
 
 from simian_army.core.util.values import Value

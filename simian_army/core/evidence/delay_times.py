@@ -1,7 +1,5 @@
 """How long a route's requests took while a fault added a delay. The ledger stores these types, so rename nothing."""
 
-from __future__ import annotations
-
 from simian_army.core.util.values import Value
 
 LONGEST_WAIT = 10.0

@@ -3,8 +3,6 @@
 These types hold facts only. ``results/verdict/rules.py`` decides what they mean.
 """
 
-from __future__ import annotations
-
 from typing import Literal
 
 from simian_army.core.evidence.cloud_problems import CloudProblems

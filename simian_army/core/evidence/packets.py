@@ -1,7 +1,5 @@
 """The settings of injector pods, and what their packet counters show."""
 
-from __future__ import annotations
-
 from ipaddress import ip_network
 
 from simian_army.core.util.values import Value

@@ -1,7 +1,5 @@
 """A fault's declaration of which workloads it tests, and of what shows that one felt it. The ledger stores it."""
 
-from __future__ import annotations
-
 from typing import Literal
 
 from simian_army.core.util.values import PublicValue

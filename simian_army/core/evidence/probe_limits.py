@@ -1,7 +1,5 @@
 """The limits of a configured probe. The ledger stores this with the probe's result, so rename nothing."""
 
-from __future__ import annotations
-
 from collections.abc import Callable, Iterable
 
 from simian_army.core.util.values import Value, replace

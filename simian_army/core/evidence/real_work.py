@@ -1,7 +1,5 @@
 """The evidence from counters about a fault: users' requests, and workers' progress. The ledger stores these types."""
 
-from __future__ import annotations
-
 from typing import Literal
 
 from simian_army.core.util.values import Value

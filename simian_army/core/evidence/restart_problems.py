@@ -1,7 +1,5 @@
 """The evidence that a caller was unhealthy while a latency fault restarted its callers."""
 
-from __future__ import annotations
-
 from enum import StrEnum
 
 from simian_army.core.util.values import Value

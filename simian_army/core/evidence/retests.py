@@ -1,7 +1,5 @@
 """The requirements and results of a fault's retest. The ledger stores both, so rename nothing."""
 
-from __future__ import annotations
-
 from typing import Literal
 
 from simian_army.core.evidence.pass_criteria import Sign

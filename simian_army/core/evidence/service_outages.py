@@ -1,7 +1,5 @@
 """A Service that had no ready pod. The ledger stores ``ServiceOutage``, so rename nothing."""
 
-from __future__ import annotations
-
 from collections.abc import Callable
 
 from simian_army.core.util.values import Value

@@ -1,7 +1,5 @@
 """The callers of a fault that acts on a Service's traffic, as the guards see them and the ledger records them."""
 
-from __future__ import annotations
-
 from collections.abc import Collection, Iterable, Mapping, Sequence
 from enum import StrEnum
 from itertools import islice

@@ -1,7 +1,5 @@
 """Look up the configuration key behind a guard's denial, so that messages can point the user to it."""
 
-from __future__ import annotations
-
 import re
 
 from simian_army.core.model.entities import Decision

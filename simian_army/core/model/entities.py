@@ -1,7 +1,5 @@
 """The data types shared by all components, such as targets, faults and decisions."""
 
-from __future__ import annotations
-
 import dataclasses
 from collections.abc import Iterable, Mapping, Sequence
 from datetime import datetime, timedelta

@@ -1,7 +1,5 @@
 """Build and combine the fixes that guards suggest when they deny a fault."""
 
-from __future__ import annotations
-
 from collections.abc import Sequence
 
 from simian_army.core.model.entities import Decision, Fix

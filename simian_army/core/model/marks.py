@@ -4,8 +4,6 @@ Anyone who can edit the target can read its mark, but forging one requires the f
 an HMAC over its content and the target's ID.
 """
 
-from __future__ import annotations
-
 import hashlib
 import hmac
 import json

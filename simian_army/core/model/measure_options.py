@@ -1,7 +1,5 @@
 """The settings of a monkey or game day step that decide which workloads get test requests."""
 
-from __future__ import annotations
-
 from operator import or_
 
 from msgspec.structs import astuple

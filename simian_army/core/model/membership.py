@@ -3,8 +3,6 @@
 Losing a member raises the load that autoscalers watch, so a group's size often changes while it recovers.
 """
 
-from __future__ import annotations
-
 from collections.abc import Mapping
 
 from simian_army.core.util.values import Value

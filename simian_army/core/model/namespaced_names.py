@@ -1,7 +1,5 @@
 """The name of a target that a user has confined to one namespace with ``-n``."""
 
-from __future__ import annotations
-
 import re
 
 NAMESPACE = re.compile(r"[a-z0-9][a-z0-9-]{0,62}")

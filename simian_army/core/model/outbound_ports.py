@@ -1,7 +1,5 @@
 """The ports that ``outbound-blackhole`` can cut off, and their usual names."""
 
-from __future__ import annotations
-
 from simian_army.core.model.resilience.addresses import DEFAULT_PORTS
 
 DNS = 53

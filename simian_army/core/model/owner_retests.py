@@ -1,7 +1,5 @@
 """The annotations with which owners act on their own failures, and the retest that a scheduled run performs."""
 
-from __future__ import annotations
-
 from simian_army.core.util.values import Value
 
 RETEST = "simian-army/retest"

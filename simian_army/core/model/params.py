@@ -1,7 +1,5 @@
 """Declare the parameters of a fault. The declarations drive validation, help text, documentation and schemas."""
 
-from __future__ import annotations
-
 from collections.abc import Callable, Iterator, Mapping, Sequence
 from contextlib import suppress
 from datetime import timedelta

@@ -1,7 +1,5 @@
 """The data of a partial drain, which cordons nodes but evicts only the pods that every guard allows."""
 
-from __future__ import annotations
-
 from collections.abc import Mapping, Sequence
 
 from simian_army.core.model.entities import Target

@@ -5,8 +5,6 @@ does not know, such as a shorter hold, so only a peer with the same number may s
 reverts never depend on the number.
 """
 
-from __future__ import annotations
-
 PROTOCOL = 2
 """Increase this when a request gains a field that its recipient must not ignore. A peer that sends no number has 0."""
 

@@ -1,7 +1,5 @@
 """The faults that route a Service through proxy pods, and what the ledger records about their callers."""
 
-from __future__ import annotations
-
 from collections.abc import Callable
 from datetime import datetime
 from typing import Protocol

@@ -3,8 +3,6 @@
 Program logic depends only on the code, so the message can be reworded freely.
 """
 
-from __future__ import annotations
-
 import re
 from collections.abc import Mapping, Sequence
 from enum import StrEnum

@@ -4,8 +4,6 @@ Users who may read the fleet key are administrators. In a restricted fleet, all 
 operators, and the policy in ``helm/simian-army/templates/operators.yaml`` admits only their restricted sessions.
 """
 
-from __future__ import annotations
-
 from simian_army.core.util.errors import Refused
 
 OPERATOR_OPTION = "--operator="

@@ -1,7 +1,5 @@
 """Estimate a server's time from the Date header of its responses."""
 
-from __future__ import annotations
-
 from datetime import UTC, datetime, timedelta
 from email.utils import parsedate_to_datetime
 

@@ -3,8 +3,6 @@
 If the annotation lists today's date, any active fault on the object is also stopped.
 """
 
-from __future__ import annotations
-
 import re
 from collections.abc import Mapping
 from datetime import date, datetime, timedelta, tzinfo

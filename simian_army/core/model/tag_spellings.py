@@ -4,8 +4,6 @@ AWS rejects a ``/`` in the tags of an instance that exposes them in its metadata
 spelling, so that guards and rules need to know only one.
 """
 
-from __future__ import annotations
-
 from collections.abc import Iterable, Mapping
 
 from simian_army.core.model.entities import Target

@@ -1,7 +1,5 @@
 """Helpers for targets: their groups, owners and placement, whether a fault affects them, and lookup by name."""
 
-from __future__ import annotations
-
 import re
 from collections.abc import Iterable, Mapping, Sequence
 from difflib import get_close_matches

@@ -1,7 +1,5 @@
 """Snapshots of the tested workloads and where they run, recorded with each fault for use in reports."""
 
-from __future__ import annotations
-
 from collections.abc import Mapping
 
 from simian_army.core.model.entities import Identity, Target

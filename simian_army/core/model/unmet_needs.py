@@ -1,7 +1,5 @@
 """The needs of a refused `simian inject`. ``forecast/needs.py`` finds them, and a run's summary stores them."""
 
-from __future__ import annotations
-
 from typing import Literal, get_args
 
 from simian_army.core.util.values import Value

@@ -1,7 +1,5 @@
 """Waivers, with which a person lifts a limit that protects only against an unattended monkey."""
 
-from __future__ import annotations
-
 import shlex
 from collections.abc import Collection, Iterable, Iterator
 from contextlib import contextmanager

@@ -1,7 +1,5 @@
 """Faults by hand: those of `simian inject`, the console, a game day's ``fault`` step, and their retests."""
 
-from __future__ import annotations
-
 from datetime import timedelta
 
 from simian_army.core.fault_options import LONGEST_HOLD, FaultOptions

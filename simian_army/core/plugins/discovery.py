@@ -1,7 +1,5 @@
 """Discover and load installed plug-ins through their entry points: monkeys, faults, guards, notifiers and rules."""
 
-from __future__ import annotations
-
 import inspect
 import re
 from annotationlib import Format

@@ -1,7 +1,5 @@
 """Let a slow injection repeat the engine's health check just before it affects clients."""
 
-from __future__ import annotations
-
 from collections.abc import Callable, Iterator
 from contextlib import contextmanager
 from contextvars import ContextVar

@@ -3,8 +3,6 @@
 For the optional attributes of fault kinds and guards, see ``fault_options.py`` and ``guard_options.py``.
 """
 
-from __future__ import annotations
-
 from collections.abc import Callable, Collection, Mapping, Sequence
 from typing import Protocol, Self, cast, runtime_checkable
 

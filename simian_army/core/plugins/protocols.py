@@ -3,8 +3,6 @@
 This module also defines ``ConfiguredMonkey``, which pairs a monkey with the platform on which it looks for targets.
 """
 
-from __future__ import annotations
-
 from collections.abc import Callable, Collection, Iterable, Mapping, Sequence
 from concurrent.futures import Future, ThreadPoolExecutor
 from datetime import datetime, timedelta

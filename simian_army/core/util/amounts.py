@@ -3,8 +3,6 @@
 Depending on the setting, a percentage refers to one workload's pods or instances, or to all targets.
 """
 
-from __future__ import annotations
-
 import re
 
 from simian_army.core.util.text import quoted

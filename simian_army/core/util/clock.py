@@ -1,7 +1,5 @@
 """Read the time from this machine's clocks, and wait for it to pass."""
 
-from __future__ import annotations
-
 import threading
 import time
 from collections.abc import Callable

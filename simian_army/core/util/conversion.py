@@ -6,8 +6,6 @@ functions of msgspec that inspect types everywhere else. That includes decoders 
 import modules too, and modules share types.
 """
 
-from __future__ import annotations
-
 import threading
 from collections.abc import Hashable
 from functools import cache

@@ -1,7 +1,5 @@
 """Parse every duration that has a unit: in settings, options, fault parameters and annotations."""
 
-from __future__ import annotations
-
 import re
 from datetime import timedelta
 

@@ -24,8 +24,6 @@ SimianError
 └── AgentGone         4  the agent exited before completing the request
 """
 
-from __future__ import annotations
-
 from collections.abc import Mapping, Sequence
 from typing import NamedTuple
 

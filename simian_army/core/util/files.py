@@ -1,7 +1,5 @@
 """Lock files across processes, and write them atomically so that a crash or power loss never leaves a partial file."""
 
-from __future__ import annotations
-
 import fcntl
 import os
 import threading

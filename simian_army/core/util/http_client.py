@@ -12,8 +12,6 @@ Nothing is retried, and no error message contains a URL's path or credentials. I
 so import this module only where a request is about to be sent.
 """
 
-from __future__ import annotations
-
 import http.client
 import logging
 import ssl

@@ -4,8 +4,6 @@ urllib3 offers neither. Its timeouts restart with every byte, and its exceptions
 delivered: a ``ProxyError``, for example, can follow a request that the server has already processed.
 """
 
-from __future__ import annotations
-
 import http.client
 import io
 import socket

@@ -1,7 +1,5 @@
 """Identify a fleet key without revealing it."""
 
-from __future__ import annotations
-
 import hmac
 
 

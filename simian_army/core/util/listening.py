@@ -1,7 +1,5 @@
 """Open the listening sockets of the agent's HTTP servers."""
 
-from __future__ import annotations
-
 import socket
 
 

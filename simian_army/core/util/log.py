@@ -1,7 +1,5 @@
 """Log messages, and mask secrets in text. structlog is slow to import, so it is imported on first use."""
 
-from __future__ import annotations
-
 import re
 import sys
 import threading

@@ -3,8 +3,6 @@
 A CI runner treats certain text in a job's output as a command, which can forge annotations or hide the rest of the log.
 """
 
-from __future__ import annotations
-
 import re
 
 CONTROL_CHARACTERS = dict.fromkeys(

@@ -1,7 +1,5 @@
 """Locate pages of the manual, which is installed with the package."""
 
-from __future__ import annotations
-
 from pathlib import Path
 
 

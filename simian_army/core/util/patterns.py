@@ -1,7 +1,5 @@
 """Match names, such as those of namespaces and owners, against patterns like ``shop-*`` and ``!shop-test``."""
 
-from __future__ import annotations
-
 from collections.abc import Iterable, Sequence
 from fnmatch import fnmatchcase
 

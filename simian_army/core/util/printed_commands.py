@@ -1,7 +1,5 @@
 """Build the commands that are suggested to users, including the config file or cluster to use."""
 
-from __future__ import annotations
-
 import os
 import re
 import sys

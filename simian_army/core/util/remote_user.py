@@ -1,7 +1,5 @@
 """The user of ``kubectl simian``, as a command that runs in the agent's pod sees them."""
 
-from __future__ import annotations
-
 from collections.abc import Callable, Mapping, Sequence
 from typing import NamedTuple
 

@@ -1,7 +1,5 @@
 """Shared text helpers: durations, untrusted text, URLs and "did you mean" suggestions."""
 
-from __future__ import annotations
-
 import codecs
 import re
 from collections import Counter

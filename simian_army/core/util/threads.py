@@ -1,7 +1,5 @@
 """Thread helpers for calls with a timeout, and for periodic tasks that run while the agent is the leader."""
 
-from __future__ import annotations
-
 import logging
 import signal
 import threading

@@ -1,7 +1,5 @@
 """Format times for people, in the fleet's time zone. Timestamps in JSON and in the ledger stay in UTC."""
 
-from __future__ import annotations
-
 from datetime import UTC, datetime, timedelta, tzinfo
 from enum import Enum
 

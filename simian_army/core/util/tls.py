@@ -1,7 +1,5 @@
 """Make every TLS client verify certificates as kubectl and curl do, on every version of Python."""
 
-from __future__ import annotations
-
 import ssl
 from functools import cache, wraps
 from types import ModuleType

@@ -1,7 +1,5 @@
 """Base classes for immutable values, ``replace`` for copying them, and a lazily evaluated mapping."""
 
-from __future__ import annotations
-
 import dataclasses
 from collections.abc import Callable, Container, Iterable, Iterator, Mapping
 from functools import cache

@@ -1,7 +1,5 @@
 """AWS behaviour that moto lacks or implements differently: one module per service, based on the AWS documentation."""
 
-from __future__ import annotations
-
 from collections.abc import Callable, Sequence
 
 from simian_army.embedded.aws_additions.auto_scaling import AutoScaling

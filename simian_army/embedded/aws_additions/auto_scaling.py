@@ -1,7 +1,5 @@
 """Simulate what Auto Scaling does around a termination: draining, launching replacements, and instance refreshes."""
 
-from __future__ import annotations
-
 from collections.abc import Iterator
 from contextlib import contextmanager
 from datetime import datetime, timedelta

@@ -3,8 +3,6 @@
 A response that violates the model raises an error here, so no test can pass by relying on such a response.
 """
 
-from __future__ import annotations
-
 import json
 import re
 import threading

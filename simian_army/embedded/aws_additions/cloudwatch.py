@@ -1,7 +1,5 @@
 """Simulate the delay with which CloudWatch publishes metrics. moto returns a data point as soon as it is stored."""
 
-from __future__ import annotations
-
 from datetime import timedelta
 from typing import ClassVar
 

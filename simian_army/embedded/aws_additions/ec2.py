@@ -1,7 +1,5 @@
 """Reject the tag keys that EC2 does not allow on an instance that exposes its tags in its metadata."""
 
-from __future__ import annotations
-
 from typing import Any
 
 from simian_army.embedded.aws_additions.base import MOTO_LOCK, Addition, AwsError, AwsRequest, HttpAnswer, write_error

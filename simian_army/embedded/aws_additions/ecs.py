@@ -1,7 +1,5 @@
 """Simulate ECS tasks. moto stores clusters, services and tags, but never starts any tasks for a service."""
 
-from __future__ import annotations
-
 import threading
 from collections.abc import Iterator, Mapping
 from itertools import count

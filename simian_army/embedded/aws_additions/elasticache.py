@@ -3,8 +3,6 @@
 moto provides the replication groups themselves and their tags.
 """
 
-from __future__ import annotations
-
 from typing import ClassVar
 
 from simian_army.embedded.aws_additions.base import AwsError, AwsRequest, Body

@@ -1,7 +1,5 @@
 """The base class for simulated RDS and ElastiCache failovers. It also lets tests modify moto's responses."""
 
-from __future__ import annotations
-
 from collections.abc import Callable
 from datetime import datetime, timedelta
 

@@ -3,8 +3,6 @@
 In moto, an experiment completes as soon as it has been read three times, so moto is used only to store the templates.
 """
 
-from __future__ import annotations
-
 from typing import ClassVar
 
 from simian_army.core.util.clock import Clock, SystemClock

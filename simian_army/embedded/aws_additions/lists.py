@@ -1,7 +1,5 @@
 """Validate and filter list requests as AWS does, where moto does not."""
 
-from __future__ import annotations
-
 from typing import ClassVar
 from xml.etree import ElementTree as ET
 

@@ -3,8 +3,6 @@
 moto swaps a cluster's writer instantly, never reboots an instance, and emits no failover or reboot events.
 """
 
-from __future__ import annotations
-
 from typing import ClassVar
 
 from simian_army.embedded.aws_additions.base import AwsError, AwsRequest, Body

@@ -1,7 +1,5 @@
 """Systems Manager's managed nodes and commands. In moto, a command succeeds immediately and cannot be cancelled."""
 
-from __future__ import annotations
-
 from datetime import datetime, timedelta
 from typing import ClassVar
 from uuid import UUID

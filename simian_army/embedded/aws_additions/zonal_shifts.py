@@ -3,8 +3,6 @@
 This includes the resource attributes that relate to zonal shifts.
 """
 
-from __future__ import annotations
-
 import re
 from datetime import datetime, timedelta
 from typing import ClassVar

@@ -1,7 +1,5 @@
 """Server-side apply for ConfigMaps, which need no schema because all their fields are scalars or maps of strings."""
 
-from __future__ import annotations
-
 from collections.abc import Collection, Iterable
 from typing import Any
 

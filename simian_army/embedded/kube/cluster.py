@@ -4,8 +4,6 @@ API requests and controllers make all their changes through this module. The onl
 manager removes empty namespaces directly.
 """
 
-from __future__ import annotations
-
 from collections.abc import Callable
 from datetime import timedelta
 from random import Random

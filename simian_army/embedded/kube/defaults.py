@@ -1,7 +1,5 @@
 """The fields that the embedded API server fills in on creation, such as spec defaults and the initial status."""
 
-from __future__ import annotations
-
 from collections.abc import Callable
 from typing import Any
 

@@ -1,7 +1,5 @@
 """Serve the embedded Kubernetes API server's discovery endpoints: version, API groups and resources."""
 
-from __future__ import annotations
-
 from typing import Any
 
 from simian_army.embedded.kube.resources import REVIEW, RULES_REVIEW, Catalogue, Resource

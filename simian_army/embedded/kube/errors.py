@@ -1,7 +1,5 @@
 """The embedded Kubernetes API's errors, returned as Status objects with a real API server's wording."""
 
-from __future__ import annotations
-
 from typing import TYPE_CHECKING, Any
 
 from simian_army.core.util.errors import SimianError

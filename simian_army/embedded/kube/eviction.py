@@ -1,7 +1,5 @@
 """Handle evictions in the embedded Kubernetes: delete a pod if its PodDisruptionBudget allows it."""
 
-from __future__ import annotations
-
 from simian_army.embedded.kube.cluster import Cluster, WriteOptions
 from simian_army.embedded.kube.errors import ApiError
 from simian_army.embedded.kube.objects import (

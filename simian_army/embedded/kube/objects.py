@@ -3,8 +3,6 @@
 Helpers that modify an object return a copy, so callers can use stored objects without copying them first.
 """
 
-from __future__ import annotations
-
 from collections.abc import Callable, Iterable, Sequence
 from datetime import UTC, datetime
 from random import Random

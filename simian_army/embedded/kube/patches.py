@@ -1,7 +1,5 @@
 """Apply JSON Patch (RFC 6902) and JSON Merge Patch (RFC 7386) for PATCH requests to the embedded API server."""
 
-from __future__ import annotations
-
 from typing import Any
 
 from simian_army.embedded.kube.errors import rejected

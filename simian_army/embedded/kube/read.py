@@ -3,8 +3,6 @@
 Objects are returned in full, as metadata only, or as a table. All pages of a list come from the same snapshot.
 """
 
-from __future__ import annotations
-
 import base64
 import binascii
 import json

@@ -1,7 +1,5 @@
 """Parse requests to the embedded Kubernetes API server. Unsupported features are rejected, never silently ignored."""
 
-from __future__ import annotations
-
 import json
 from collections.abc import Iterable, Mapping
 from dataclasses import dataclass, field

@@ -1,7 +1,5 @@
 """The embedded API server's resource types: the built-in ones, and those defined by CustomResourceDefinitions."""
 
-from __future__ import annotations
-
 from dataclasses import dataclass
 from functools import cached_property
 from typing import TYPE_CHECKING, Any

@@ -1,7 +1,5 @@
 """Match embedded Kubernetes objects against label and field selectors. An invalid selector results in a 400."""
 
-from __future__ import annotations
-
 import re
 from collections.abc import Callable
 from typing import Any

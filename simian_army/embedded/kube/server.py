@@ -1,7 +1,5 @@
 """The embedded Kubernetes API server, which serves HTTP on a free port at ``127.0.0.1``."""
 
-from __future__ import annotations
-
 import socket
 import threading
 from collections.abc import Sequence

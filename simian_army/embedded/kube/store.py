@@ -1,7 +1,5 @@
 """Store the embedded cluster's objects and their recent changes, and notify listeners of each change."""
 
-from __future__ import annotations
-
 import threading
 from bisect import bisect_left, bisect_right, insort
 from collections import deque

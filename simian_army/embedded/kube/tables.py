@@ -1,7 +1,5 @@
 """Format the embedded Kubernetes API server's objects as the tables that ``kubectl get`` prints."""
 
-from __future__ import annotations
-
 from collections.abc import Callable, Mapping, Sequence
 from datetime import datetime
 

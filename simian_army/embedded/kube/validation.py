@@ -1,7 +1,5 @@
 """Validate objects before the embedded API server stores them."""
 
-from __future__ import annotations
-
 import re
 
 from simian_army.core.model.kubernetes.label_selectors import KEY, VALUE

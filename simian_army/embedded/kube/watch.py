@@ -1,7 +1,5 @@
 """Handle watches in the embedded API server: stream every change since a resource version, until the timeout."""
 
-from __future__ import annotations
-
 import queue
 import threading
 from collections.abc import Callable, Iterator

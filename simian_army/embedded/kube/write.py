@@ -1,7 +1,5 @@
 """Handle writes in the embedded API server: create, update, patch, delete, deletecollection, evict and scale."""
 
-from __future__ import annotations
-
 from collections.abc import Callable
 from typing import Any
 

@@ -5,8 +5,6 @@ connected by loopback sockets. The only parts of the pod spec that are simulated
 preStop ``sleep`` action. The kubelet also fails to start any new pod whose image is missing from the registry.
 """
 
-from __future__ import annotations
-
 import asyncio
 from collections import deque
 from collections.abc import Callable, Mapping

@@ -3,8 +3,6 @@
 It has a deliberate flaw for the resilience tests to find: on SIGTERM, it stops accepting connections too early.
 """
 
-from __future__ import annotations
-
 import asyncio
 from contextlib import suppress
 

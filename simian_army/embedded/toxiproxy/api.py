@@ -1,7 +1,5 @@
 """The HTTP API of the embedded toxiproxy, with one ``Api`` method per route."""
 
-from __future__ import annotations
-
 import json
 from collections.abc import Awaitable, Callable, Mapping
 from random import Random

@@ -1,7 +1,5 @@
 """A background event loop that accepts connections for the embedded toxiproxy."""
 
-from __future__ import annotations
-
 import asyncio
 import socket
 import threading

@@ -1,7 +1,5 @@
 """The subset of HTTP/1.1 that toxiproxy clients use: request parsing and response writing."""
 
-from __future__ import annotations
-
 import asyncio
 import posixpath
 from collections.abc import Awaitable, Callable, Mapping

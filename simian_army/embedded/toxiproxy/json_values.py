@@ -1,7 +1,5 @@
 """Parse JSON requests to the embedded toxiproxy as strictly as the real server does, and with the same errors."""
 
-from __future__ import annotations
-
 import json
 import struct
 from collections.abc import Mapping

@@ -3,8 +3,6 @@
 Each direction of a connection is handled separately.
 """
 
-from __future__ import annotations
-
 import asyncio
 from collections import Counter
 from collections.abc import Iterable, Iterator, Sequence

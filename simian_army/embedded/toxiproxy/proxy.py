@@ -3,8 +3,6 @@
 The proxy accepts connections, applies its toxics to the traffic, and forwards the traffic upstream.
 """
 
-from __future__ import annotations
-
 import asyncio
 import os
 import socket

@@ -1,7 +1,5 @@
 """The embedded toxiproxy server, whose HTTP API and proxies listen on free ports on 127.0.0.1."""
 
-from __future__ import annotations
-
 import asyncio
 from collections.abc import Mapping, Sequence
 from email.utils import format_datetime

@@ -1,7 +1,5 @@
 """Create and update the embedded toxiproxy's toxics (network effects such as latency) from API requests."""
 
-from __future__ import annotations
-
 import asyncio
 from collections.abc import Mapping
 from dataclasses import dataclass, field

@@ -1,7 +1,5 @@
 """Run the read-only monkeys in one pass over all targets, which come from the live platforms or from manifests."""
 
-from __future__ import annotations
-
 from collections.abc import Collection, Mapping, Sequence
 from datetime import timedelta
 from random import Random

@@ -3,8 +3,6 @@
 The entry lists the workload's past faults, and the commands that a user can run to inject a new one.
 """
 
-from __future__ import annotations
-
 from collections import Counter, defaultdict
 from collections.abc import Container, Iterator, Mapping, Sequence
 from datetime import datetime, timedelta

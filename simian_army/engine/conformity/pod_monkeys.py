@@ -1,7 +1,5 @@
 """Use a workload's manifest to determine which faults its pods may receive. This avoids listing thousands of pods."""
 
-from __future__ import annotations
-
 from collections.abc import Callable, Iterator, Mapping, Sequence
 from typing import Protocol, runtime_checkable
 

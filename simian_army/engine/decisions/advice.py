@@ -1,7 +1,5 @@
 """Turn a guard's suggested fix into a command or a configuration setting that the user can copy."""
 
-from __future__ import annotations
-
 from collections.abc import Sequence
 
 from simian_army.core.events.payloads.runs import SEE_REASON

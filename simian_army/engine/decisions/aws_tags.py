@@ -1,7 +1,5 @@
 """Build the AWS CLI commands that set or remove a tag. The commands differ from service to service."""
 
-from __future__ import annotations
-
 from simian_army.core.model.entities import Target
 from simian_army.core.model.tag_spellings import spelled_for
 from simian_army.core.util.printed_commands import aws, aws_fields

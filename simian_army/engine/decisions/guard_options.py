@@ -3,8 +3,6 @@
 They are read once, when the guard is loaded.
 """
 
-from __future__ import annotations
-
 from collections.abc import Callable, Collection
 from datetime import datetime
 

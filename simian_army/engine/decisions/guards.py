@@ -1,7 +1,5 @@
 """Run the guards (safety checks) for a fault. If a guard raises an exception or times out, the fault is denied."""
 
-from __future__ import annotations
-
 from collections.abc import Callable, Collection, Iterator, Sequence
 from datetime import datetime
 from functools import partial

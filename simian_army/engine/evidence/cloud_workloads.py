@@ -1,7 +1,5 @@
 """Collect the crashes and failed replacements in the Auto Scaling groups and ECS services that a fault affects."""
 
-from __future__ import annotations
-
 from functools import partial
 from math import inf
 

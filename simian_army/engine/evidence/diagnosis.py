@@ -1,7 +1,5 @@
 """Record the problems of a failed workload's pods before they vanish. ``results/explain/causes.py`` interprets them."""
 
-from __future__ import annotations
-
 from collections.abc import Collection, Container
 from datetime import datetime
 

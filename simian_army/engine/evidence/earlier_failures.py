@@ -1,7 +1,5 @@
 """Find the earlier failures that a fault repeats, and add them to its evidence."""
 
-from __future__ import annotations
-
 from collections.abc import Collection, Iterator, Sequence
 from datetime import timedelta
 

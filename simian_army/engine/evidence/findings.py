@@ -1,7 +1,5 @@
 """The sources' findings about an ended fault, which ``verdicts.py`` combines."""
 
-from __future__ import annotations
-
 from collections.abc import Mapping, Sequence
 from datetime import datetime
 

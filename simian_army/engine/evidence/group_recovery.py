@@ -1,7 +1,5 @@
 """Check whether the groups that a fault affected recover in time."""
 
-from __future__ import annotations
-
 from collections.abc import Callable, Iterator, Mapping, Sequence
 from typing import cast
 

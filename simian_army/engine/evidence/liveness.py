@@ -1,7 +1,5 @@
 """Recognise liveness kills. Most servers exit with 0 at SIGTERM, so only a pod's Events reveal them."""
 
-from __future__ import annotations
-
 from collections.abc import Sequence
 from datetime import datetime
 

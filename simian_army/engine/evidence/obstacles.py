@@ -1,7 +1,5 @@
 """Find out what blocks a recovery while the run still waits for it."""
 
-from __future__ import annotations
-
 from datetime import datetime, timedelta
 
 from msgspec import Struct, field

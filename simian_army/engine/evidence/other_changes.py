@@ -1,7 +1,5 @@
 """Find the changes that another user or controller made to a workload during a fault."""
 
-from __future__ import annotations
-
 from collections.abc import Container, Iterable, Sequence
 from datetime import timedelta
 

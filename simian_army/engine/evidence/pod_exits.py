@@ -4,8 +4,6 @@ The order comes from evidence where there is any: the restart counts that the gu
 watch reported a change. The node's clock decides only for a pod that was first seen after the injection.
 """
 
-from __future__ import annotations
-
 from collections.abc import Collection, Container, Iterator, Mapping
 from datetime import datetime, timedelta
 from typing import Literal

@@ -1,7 +1,5 @@
 """Track what happens to the pods of one workload. All faults that affect the workload share this history."""
 
-from __future__ import annotations
-
 import threading
 from collections.abc import Callable, Sequence
 from datetime import datetime, timedelta

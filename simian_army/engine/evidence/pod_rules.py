@@ -5,8 +5,6 @@ only one exit of a container. A caller's crashes must also get past ``_caller_ex
 the cluster.
 """
 
-from __future__ import annotations
-
 from collections import Counter
 from collections.abc import Callable, Collection, Container, Iterator, Mapping, Sequence
 from datetime import datetime, timedelta

@@ -1,7 +1,5 @@
 """Find in a pod's history what it did while a fault was in effect."""
 
-from __future__ import annotations
-
 from collections.abc import Iterator
 from datetime import datetime
 from itertools import pairwise

@@ -1,7 +1,5 @@
 """Watch the pods that a Kubernetes fault affects, and their clients, until the fault's outcome is recorded."""
 
-from __future__ import annotations
-
 import threading
 from collections.abc import Callable, Collection, Mapping, Sequence
 from datetime import datetime, timedelta

@@ -1,7 +1,5 @@
 """Present a run's probes and test requests as a source of evidence for each of its faults."""
 
-from __future__ import annotations
-
 from collections.abc import Sequence
 
 from simian_army.core.model.reasons import Code, Reason

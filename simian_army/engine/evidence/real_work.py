@@ -4,8 +4,6 @@ Requests are also read just before a fault. The other reads begin after the reco
 so they cannot delay a revert. ``RealWorkWatch.poll`` decides how long the verdict waits for them.
 """
 
-from __future__ import annotations
-
 import logging
 import math
 import threading

@@ -3,8 +3,6 @@
 The watch only raises the suspicion. A direct read confirms it, because a watch can fall silent and miss the recovery.
 """
 
-from __future__ import annotations
-
 import threading
 from collections.abc import Container
 from datetime import datetime, timedelta

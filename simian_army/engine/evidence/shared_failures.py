@@ -1,7 +1,5 @@
 """Find the failures that either of two runs may have caused, end both runs, and add that to the evidence of each."""
 
-from __future__ import annotations
-
 import threading
 from collections.abc import Callable, Mapping, Sequence
 from contextlib import suppress

@@ -1,7 +1,5 @@
 """The record of one fault, and the protocol of the sources that gather its evidence. ``tracker.py`` drives both."""
 
-from __future__ import annotations
-
 from collections import Counter
 from datetime import datetime
 from typing import Any, Literal, Protocol, cast

@@ -1,7 +1,5 @@
 """Combine the sources' findings about an ended fault, and turn them into its outcome, a JUDGED event."""
 
-from __future__ import annotations
-
 from collections.abc import Callable, Mapping, Sequence
 from contextlib import suppress
 

@@ -1,7 +1,5 @@
 """The pods that one fault affects, and the evidence in their histories."""
 
-from __future__ import annotations
-
 import threading
 from collections.abc import Container, Iterator, Mapping, Sequence
 from concurrent.futures import Future

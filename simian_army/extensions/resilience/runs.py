@@ -5,8 +5,6 @@ if the fleet is halted or the process crashes. Because no existing pod is harmed
 event instead of a JUDGED event.
 """
 
-from __future__ import annotations
-
 import logging
 import threading
 from collections.abc import Callable, Iterator, Sequence

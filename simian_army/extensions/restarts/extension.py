@@ -1,7 +1,5 @@
 """Attach the restarts of a latency fault's callers to the engine."""
 
-from __future__ import annotations
-
 from functools import partial
 
 from simian_army.core.events.payloads.results import OutcomeData

@@ -1,7 +1,5 @@
 """Check the callers' pods and requests between evictions, and record any problem as evidence."""
 
-from __future__ import annotations
-
 from collections.abc import Callable, Sequence
 from math import ceil
 

@@ -1,7 +1,5 @@
 """Find the callers that a run cannot measure, and the command that would change that."""
 
-from __future__ import annotations
-
 from collections.abc import Mapping, Sequence
 from functools import partial
 

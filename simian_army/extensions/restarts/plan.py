@@ -1,7 +1,5 @@
 """Decide which of a latency fault's callers may be restarted, without changing anything."""
 
-from __future__ import annotations
-
 import dataclasses
 from collections.abc import Collection, Iterable, Mapping, Sequence
 from datetime import timedelta

@@ -1,7 +1,5 @@
 """The progress of a fault whose callers are restarted, and the problems that the restarts met."""
 
-from __future__ import annotations
-
 import math
 from collections.abc import Callable, Sequence
 from datetime import datetime

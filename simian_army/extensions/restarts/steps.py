@@ -12,8 +12,6 @@ The fault stays active in the ledger until its proxy pods are deleted. After a c
 next agent therefore reverts it like any other fault, and restarts nothing.
 """
 
-from __future__ import annotations
-
 import logging
 from collections.abc import Callable, Collection
 from contextlib import suppress

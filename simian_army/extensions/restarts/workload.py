@@ -3,8 +3,6 @@
 A rollout would be simpler, but it would push real releases out of the workload's revision history.
 """
 
-from __future__ import annotations
-
 import logging
 import math
 from collections.abc import Callable, Collection, Sequence

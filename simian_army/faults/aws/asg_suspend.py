@@ -1,7 +1,5 @@
 """The ``asg-suspend`` fault: temporarily suspend an Auto Scaling group's scaling processes, such as ``Launch``."""
 
-from __future__ import annotations
-
 from collections.abc import Mapping
 from typing import ClassVar
 

@@ -1,7 +1,5 @@
 """Shared code for AWS faults: base classes, and helpers that check and tag targets."""
 
-from __future__ import annotations
-
 from collections.abc import Callable, Iterator, Mapping
 from contextlib import contextmanager
 from typing import Any, ClassVar

@@ -1,7 +1,5 @@
 """Refuse faults on Kubernetes nodes and ECS hosts, because a host's opt-in does not cover the containers on it."""
 
-from __future__ import annotations
-
 from collections.abc import Mapping, Sequence
 
 from simian_army.core.model.entities import Fault, Json, Target

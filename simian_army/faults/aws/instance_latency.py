@@ -1,7 +1,5 @@
 """The ``instance-latency`` fault: delay an EC2 instance's packets with Amazon's Systems Manager document."""
 
-from __future__ import annotations
-
 import re
 from collections.abc import Iterator, Mapping
 from datetime import datetime, timedelta

@@ -1,7 +1,5 @@
 """The ``instance-stop`` fault: stop an EC2 instance, and start it again."""
 
-from __future__ import annotations
-
 import threading
 from collections.abc import Callable, Iterator, Mapping, Sequence
 from concurrent.futures import ThreadPoolExecutor

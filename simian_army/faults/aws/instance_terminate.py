@@ -1,7 +1,5 @@
 """The ``instance-terminate`` fault: terminate an EC2 instance."""
 
-from __future__ import annotations
-
 from collections.abc import Iterator
 from typing import ClassVar
 

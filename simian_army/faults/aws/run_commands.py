@@ -1,7 +1,5 @@
 """Send, find and cancel Systems Manager commands on one instance."""
 
-from __future__ import annotations
-
 from collections.abc import Mapping
 from datetime import UTC, datetime
 

@@ -3,8 +3,6 @@
 AWS honours this protection only when a group scales in, not when an instance is terminated, stopped or rebooted.
 """
 
-from __future__ import annotations
-
 from collections.abc import Iterator, Sequence
 
 from simian_army.core.model.entities import Fault, Target

@@ -1,7 +1,5 @@
 """Refuse a fault whose Auto Scaling group is being released, or could not replace an instance."""
 
-from __future__ import annotations
-
 import re
 from collections.abc import Iterator, Sequence
 

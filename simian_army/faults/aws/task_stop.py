@@ -1,7 +1,5 @@
 """The ``task-stop`` fault: stop one of an ECS service's tasks."""
 
-from __future__ import annotations
-
 from collections.abc import Sequence
 from typing import ClassVar
 

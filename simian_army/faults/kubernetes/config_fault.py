@@ -1,7 +1,5 @@
 """The ``config-fault`` fault: change or remove one key in a ConfigMap."""
 
-from __future__ import annotations
-
 from simian_army.core.model.entities import Fault, Json
 from simian_army.core.util.errors import Refused
 from simian_army.core.util.values import replace

@@ -1,7 +1,5 @@
 """The ``container-kill`` fault: kill a container's main process, so that the kubelet restarts it."""
 
-from __future__ import annotations
-
 from simian_army.core.model.entities import Evidence, Fault, Json, Mark
 from simian_army.core.model.params import read_params
 from simian_army.core.util.errors import Refused

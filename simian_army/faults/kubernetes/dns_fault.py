@@ -1,7 +1,5 @@
 """The ``dns-fault`` fault: point a Service to a host that does not exist."""
 
-from __future__ import annotations
-
 from simian_army.core.evidence.pass_criteria import PassCriteria
 from simian_army.core.model.entities import Fault, Json, Selector
 from simian_army.core.model.params import Param, read_params

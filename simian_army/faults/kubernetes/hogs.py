@@ -1,7 +1,5 @@
 """The ``cpu-hog`` and ``memory-hog`` faults: use up CPU or memory on the target's node with a self-terminating pod."""
 
-from __future__ import annotations
-
 import math
 from collections.abc import Mapping, Sequence
 

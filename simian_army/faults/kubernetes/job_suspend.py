@@ -1,7 +1,5 @@
 """The ``job-suspend`` fault: suspend a Job."""
 
-from __future__ import annotations
-
 from collections.abc import Iterator
 
 from simian_army.core.fault_options import NOBODY

@@ -1,7 +1,5 @@
 """The ``node-cordon`` fault: keep new pods off a node."""
 
-from __future__ import annotations
-
 from collections.abc import Sequence
 from typing import Any
 

@@ -1,7 +1,5 @@
 """The ``node-drain`` fault: cordon a node and evict its pods."""
 
-from __future__ import annotations
-
 from simian_army.core.model.entities import Evidence, Fault, Json, Mark, Selector
 from simian_army.core.model.partial_drains import DrainedArea
 from simian_army.core.plugins.ports.kubernetes import KubernetesEvictPort

@@ -1,7 +1,5 @@
 """The ``node-taint`` fault: taint a node to repel or evict pods that do not tolerate the taint."""
 
-from __future__ import annotations
-
 import re
 from collections.abc import Mapping, Sequence
 from typing import Any

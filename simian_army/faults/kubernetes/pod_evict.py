@@ -1,7 +1,5 @@
 """The ``pod-evict`` fault: evict a pod, respecting its PodDisruptionBudget."""
 
-from __future__ import annotations
-
 from simian_army.core.model.entities import Fault, Mark
 from simian_army.faults.kubernetes.common.base import allow
 from simian_army.faults.kubernetes.common.evictions import PodRemoval, grace_param

@@ -1,7 +1,5 @@
 """The ``pod-failure`` fault: keep a pod down by giving its containers an image that does not exist."""
 
-from __future__ import annotations
-
 from collections.abc import Mapping
 from typing import Any
 

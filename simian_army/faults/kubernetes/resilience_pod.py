@@ -1,7 +1,5 @@
 """Name and delete a test pod. The fleet can remove a leftover one without the code of `simian test`."""
 
-from __future__ import annotations
-
 from contextlib import suppress
 from typing import Any, ClassVar
 

@@ -1,7 +1,5 @@
 """The ``rollout-restart`` fault: replace all pods of a workload, as ``kubectl rollout restart`` does."""
 
-from __future__ import annotations
-
 from typing import Any
 
 from simian_army.core.fault_options import BLAST_RADIUS

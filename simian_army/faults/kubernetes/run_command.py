@@ -1,7 +1,5 @@
 """The ``exec`` fault: run a user-defined command in a container."""
 
-from __future__ import annotations
-
 from simian_army.core.model.entities import Evidence, Fault, Json, Mark
 from simian_army.core.model.params import Param, read_params
 from simian_army.core.plugins.ports.kubernetes import CommandResult, KubernetesExecPort

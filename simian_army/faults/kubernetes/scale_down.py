@@ -1,7 +1,5 @@
 """The ``scale-down`` fault: reduce a workload's replica count, possibly to zero."""
 
-from __future__ import annotations
-
 from simian_army import copies
 from simian_army.core.fault_options import BLAST_RADIUS
 from simian_army.core.model.entities import Evidence, Fault, Json, Mark, Selector, Target

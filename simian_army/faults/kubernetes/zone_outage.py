@@ -1,7 +1,5 @@
 """The ``zone-outage`` fault: cordon all nodes in one zone and evict their pods."""
 
-from __future__ import annotations
-
 from collections.abc import Mapping, Sequence
 from typing import Any
 

@@ -1,7 +1,5 @@
 """The ``proxy-latency`` fault: use toxiproxy to delay or otherwise disrupt the connections through a proxy."""
 
-from __future__ import annotations
-
 from collections.abc import Iterator, Mapping, Sequence
 from typing import ClassVar
 

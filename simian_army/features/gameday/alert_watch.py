@@ -1,7 +1,5 @@
 """Read a step's probe that must turn unhealthy during its fault. ``results/runs/alerts.py`` judges the reads."""
 
-from __future__ import annotations
-
 import threading
 
 from msgspec import Struct, field

@@ -1,7 +1,5 @@
 """Build a game day's steady-state monitors, and list the monkeys and faults that its steps may use."""
 
-from __future__ import annotations
-
 from collections.abc import Callable, Iterator, Mapping, Sequence
 from contextlib import ExitStack, closing, contextmanager, suppress
 from datetime import UTC, datetime, timedelta

@@ -1,7 +1,5 @@
 """Send a command (pause, continue, skip, repeat, stop) to a game day from any process that shares its ledger."""
 
-from __future__ import annotations
-
 from collections.abc import Iterator
 
 from simian_army.actions.open_days import how_to_resume

@@ -3,8 +3,6 @@
 The methods of ``LocalExecutor`` and ``AgentExecutor`` are documented on ``StepExecutor``, in ``running_steps.py``.
 """
 
-from __future__ import annotations
-
 import threading
 from collections.abc import Callable
 from contextlib import suppress

@@ -1,7 +1,5 @@
 """Follow a game day's ledger events for display, whether this process runs the game day or only watches it."""
 
-from __future__ import annotations
-
 from collections.abc import Iterator
 from datetime import datetime, timedelta
 

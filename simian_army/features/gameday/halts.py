@@ -4,8 +4,6 @@ Reading the ledger is enough, because the leader agent records every halt there,
 as in a ConfigMap.
 """
 
-from __future__ import annotations
-
 from msgspec import Struct, field
 
 from simian_army.core.events.backends import Ledger

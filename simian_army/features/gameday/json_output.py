@@ -1,7 +1,5 @@
 """The output of `simian gameday --json`, built entirely from the ledger."""
 
-from __future__ import annotations
-
 from datetime import datetime
 from typing import Any
 

@@ -3,8 +3,6 @@
 Only one process at a time may run a game day. That process is called the game day's leader.
 """
 
-from __future__ import annotations
-
 import secrets
 import threading
 from collections.abc import Callable, Iterator

@@ -5,8 +5,6 @@ therefore succeeds only if the writer has read all earlier events: when two lead
 write is rejected.
 """
 
-from __future__ import annotations
-
 from base64 import b32encode
 from collections.abc import Callable, Mapping, Sequence
 from contextlib import suppress

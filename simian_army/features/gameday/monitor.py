@@ -4,8 +4,6 @@ The probes always run in the process that runs the game day. Even if an agent in
 need the probes' definitions and never receives their secrets.
 """
 
-from __future__ import annotations
-
 import math
 import threading
 from collections.abc import Callable, Sequence

@@ -1,7 +1,5 @@
 """Let a game day continue through a short outage of the ledger, whichever call meets it."""
 
-from __future__ import annotations
-
 from collections.abc import Callable
 from functools import partial
 from typing import Any

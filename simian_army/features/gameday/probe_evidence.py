@@ -1,7 +1,5 @@
 """Add a game day's probes to the outcomes of its faults. The engine cannot, because it may be another process."""
 
-from __future__ import annotations
-
 from collections.abc import Sequence
 from contextlib import suppress
 from functools import partial

@@ -1,7 +1,5 @@
 """Check each step of a dry run as if the earlier steps had taken place."""
 
-from __future__ import annotations
-
 from collections.abc import Sequence
 from datetime import datetime, timedelta
 

@@ -1,7 +1,5 @@
 """Read a game day's plan and the result of each step from the ledger."""
 
-from __future__ import annotations
-
 from collections import Counter
 from collections.abc import Iterator, Sequence
 from math import inf

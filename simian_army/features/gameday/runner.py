@@ -1,7 +1,5 @@
 """Run a game day's steps in order, until one has an unexpected result or the game day is stopped."""
 
-from __future__ import annotations
-
 from datetime import timedelta
 
 from msgspec import Struct

@@ -1,7 +1,5 @@
 """Start, monitor and revert a game day's steps. `runner.py` decides which steps run, and when."""
 
-from __future__ import annotations
-
 import math
 import threading
 from collections.abc import Callable, Mapping, Sequence

@@ -1,7 +1,5 @@
 """Run a game day file, through the agent if one is running and otherwise in this process."""
 
-from __future__ import annotations
-
 import secrets
 import threading
 from collections.abc import Iterator, Sequence

@@ -1,7 +1,5 @@
 """Suggest a game day for one workload, based on its resources, its past faults and the guards' decisions."""
 
-from __future__ import annotations
-
 import json
 from collections.abc import Mapping, Sequence
 from datetime import timedelta

@@ -1,7 +1,5 @@
 """Look up AWS resources by name, and suggest game day steps for them."""
 
-from __future__ import annotations
-
 from collections.abc import Iterator, Sequence
 from datetime import timedelta
 

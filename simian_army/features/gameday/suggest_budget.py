@@ -1,7 +1,5 @@
 """Fit a suggested game day into the fleet's budget: with pauses, with a waiver, or else with fewer steps."""
 
-from __future__ import annotations
-
 from collections.abc import Iterable, Sequence
 from datetime import timedelta
 from random import Random

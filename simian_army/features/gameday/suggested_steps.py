@@ -1,7 +1,5 @@
 """List suitable game day steps for a workload, and write the chosen ones to a file for the user to edit and run."""
 
-from __future__ import annotations
-
 import json
 import re
 from collections.abc import Iterator, Mapping, Sequence

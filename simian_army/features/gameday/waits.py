@@ -1,7 +1,5 @@
 """Wait between game day steps until a pause ends, a user confirms the next step, or a halt is lifted."""
 
-from __future__ import annotations
-
 from contextlib import suppress
 from datetime import datetime, timedelta
 

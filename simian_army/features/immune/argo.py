@@ -8,8 +8,6 @@ run that template through every step again, including pauses and analyses agains
 steps with a full promotion.
 """
 
-from __future__ import annotations
-
 import json
 from contextlib import suppress
 from threading import Event

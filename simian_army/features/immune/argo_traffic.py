@@ -1,7 +1,5 @@
 """Determine whether an Argo Rollout's new release has had any traffic. In doubt, it has."""
 
-from __future__ import annotations
-
 from simian_army.agent.revisions import kept_revisions, pod_hash_of
 from simian_army.core.model.entities import Json
 from simian_army.core.util.errors import SimianError

@@ -3,8 +3,6 @@
 Both the agent and `simian check` use this module.
 """
 
-from __future__ import annotations
-
 from collections.abc import Iterator
 from functools import partial
 from urllib.parse import urlsplit

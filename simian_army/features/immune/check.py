@@ -1,7 +1,5 @@
 """The part of ``simian check`` that covers the ``immune`` settings: watched workloads, probes and rollbacks."""
 
-from __future__ import annotations
-
 from collections.abc import Iterator, Sequence
 from typing import TYPE_CHECKING
 

@@ -4,8 +4,6 @@ The body has the shape that GitHub's ``repository_dispatch`` requires: two top-l
 ``client_payload``. GitLab's pipeline triggers accept any JSON.
 """
 
-from __future__ import annotations
-
 from collections.abc import Callable
 from http import HTTPStatus
 from http.client import responses

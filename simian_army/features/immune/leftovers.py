@@ -4,8 +4,6 @@ A rollback does not restore the ConfigMaps and Secrets that the template uses. I
 later `kubectl apply` or `helm upgrade` will not remove.
 """
 
-from __future__ import annotations
-
 from collections.abc import Iterator
 
 from simian_army.core.model.entities import Json

@@ -3,8 +3,6 @@
 The response is recorded in the ledger first, so that the same rollout is not handled twice.
 """
 
-from __future__ import annotations
-
 import hashlib
 from functools import partial
 from itertools import chain

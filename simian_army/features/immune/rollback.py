@@ -1,7 +1,5 @@
 """Restore a workload's pod template from an earlier revision, as ``kubectl rollout undo`` does."""
 
-from __future__ import annotations
-
 from collections.abc import Callable, Mapping
 from typing import Any
 

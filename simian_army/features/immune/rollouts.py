@@ -3,8 +3,6 @@
 Pods that get a known revision later, as with ``OnDelete`` or a lowered ``partition``, start no new watch.
 """
 
-from __future__ import annotations
-
 from collections.abc import Callable, Mapping, Sequence
 
 from msgspec import Struct, field

@@ -12,8 +12,6 @@ A dry run only records what it would do. After a fault, events are added to that
 gets a new run.
 """
 
-from __future__ import annotations
-
 from collections.abc import Mapping, Sequence
 from contextlib import suppress
 from datetime import timedelta

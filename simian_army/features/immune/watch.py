@@ -1,7 +1,5 @@
 """Track the probe results after a fault or a rollout, and create the ledger events that report them."""
 
-from __future__ import annotations
-
 from collections.abc import Iterable
 
 from msgspec import Struct, field

@@ -1,7 +1,5 @@
 """Predict a plan's experiments, and how many seconds they take on a sound service that starts quickly."""
 
-from __future__ import annotations
-
 from collections import defaultdict
 from collections.abc import Mapping, Sequence
 

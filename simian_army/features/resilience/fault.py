@@ -1,7 +1,5 @@
 """The ``test-pod`` fault: run an extra pod of a workload to test startup, shutdown and dependency failures."""
 
-from __future__ import annotations
-
 from collections.abc import Callable
 from contextlib import suppress
 from functools import partial

@@ -1,7 +1,5 @@
 """Changes to a service's manifest that a check can propose. The platform decides how to make each one."""
 
-from __future__ import annotations
-
 import math
 from typing import ClassVar, Literal
 

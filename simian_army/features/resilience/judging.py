@@ -1,7 +1,5 @@
 """Judge each experiment with the checks that can read it, and combine the verdicts into a test's result."""
 
-from __future__ import annotations
-
 from collections.abc import Iterator, Mapping, Sequence
 from typing import Any
 

@@ -1,7 +1,5 @@
 """The lists of all checks and failures, from which tests, tables, exemptions and the manual are derived."""
 
-from __future__ import annotations
-
 from collections.abc import Mapping
 from functools import cache
 from importlib import import_module

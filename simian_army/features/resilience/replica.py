@@ -3,8 +3,6 @@
 Times are Unix times on the replica's clock, and durations are in seconds.
 """
 
-from __future__ import annotations
-
 import threading
 from abc import ABC, abstractmethod
 from collections.abc import Callable, Iterable, Sequence

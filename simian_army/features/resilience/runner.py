@@ -4,8 +4,6 @@ Every result is published as soon as it is known, so an interruption loses nothi
 one of our faults overlaps is discarded instead, and repeated after the fault.
 """
 
-from __future__ import annotations
-
 from collections.abc import Callable
 from contextlib import suppress
 from copy import copy

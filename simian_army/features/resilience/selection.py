@@ -1,7 +1,5 @@
 """Narrow a plan to the experiments that ``--experiment`` names."""
 
-from __future__ import annotations
-
 from collections.abc import Collection, Sequence
 
 from simian_army.core.model.resilience.experiments import START, STOP, STOP_BUSY

@@ -1,7 +1,5 @@
 """Run the tests of a service outside a cluster. No ledger records them, so they never count as coverage."""
 
-from __future__ import annotations
-
 import threading
 from collections.abc import Callable
 from contextlib import AbstractContextManager

@@ -1,7 +1,5 @@
 """Build the agent's task that publishes a summary in each namespace."""
 
-from __future__ import annotations
-
 from functools import partial
 from typing import TYPE_CHECKING, cast
 

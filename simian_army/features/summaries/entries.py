@@ -1,7 +1,5 @@
 """Reduce a workload's view to the codes of its entry in a summary, and word those codes again for its owner."""
 
-from __future__ import annotations
-
 from msgspec import structs
 
 from simian_army.core.events.event import BY_INJECT

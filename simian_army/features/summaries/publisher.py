@@ -1,7 +1,5 @@
 """The leader's background task that keeps each namespace's summary up to date."""
 
-from __future__ import annotations
-
 import math
 from collections import defaultdict
 from collections.abc import Collection, Mapping, Sequence

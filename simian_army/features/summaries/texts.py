@@ -1,7 +1,5 @@
 """The fixed text for each code in a namespace's summary."""
 
-from __future__ import annotations
-
 from collections.abc import Mapping
 
 from simian_army.app.guard_tables import GUARD_TEXTS

@@ -1,7 +1,5 @@
 """Identify the workloads in a summary."""
 
-from __future__ import annotations
-
 from typing import NamedTuple
 
 

@@ -3,8 +3,6 @@
 ``Entry`` and ``Change`` are persisted in files and in the ledger, so their fields must stay compatible.
 """
 
-from __future__ import annotations
-
 from collections.abc import Iterable, Sequence
 from datetime import datetime
 from typing import Literal, Protocol

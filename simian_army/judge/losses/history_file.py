@@ -1,7 +1,5 @@
 """Store the release history in a JSON file that a CI pipeline preserves between runs."""
 
-from __future__ import annotations
-
 import json
 import os
 from collections.abc import Callable

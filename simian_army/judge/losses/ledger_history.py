@@ -1,7 +1,5 @@
 """Store past results of the release comparisons defined in simian.yaml, as COMPARED events in the ledger."""
 
-from __future__ import annotations
-
 import json
 from collections.abc import Iterator
 from itertools import islice

@@ -3,8 +3,6 @@
 Each release needs its own name, even if every pipeline run compares ``canary`` with ``stable``.
 """
 
-from __future__ import annotations
-
 import re
 from collections.abc import Sequence
 

@@ -4,8 +4,6 @@ Absolute changes are summed. Relative changes compound, so they are summed as lo
 independent error, so the margins of error are combined as the square root of the sum of their squares.
 """
 
-from __future__ import annotations
-
 import math
 from collections.abc import Iterator, Sequence
 from itertools import takewhile

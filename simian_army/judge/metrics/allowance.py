@@ -1,7 +1,5 @@
 """Parse thresholds such as ``10%``, which set how much worse a metric may get before it counts as a regression."""
 
-from __future__ import annotations
-
 import re
 from typing import Literal
 

@@ -1,7 +1,5 @@
 """Parse the cells of an exported table: timestamps, and numbers that may have units or decimal commas."""
 
-from __future__ import annotations
-
 import math
 import re
 from collections.abc import Iterable

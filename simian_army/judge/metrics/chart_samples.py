@@ -4,8 +4,6 @@ To keep the ledger small, only a few metrics are plotted. A run therefore stores
 however many metrics it has.
 """
 
-from __future__ import annotations
-
 from collections.abc import Sequence
 
 from msgspec import Struct, field

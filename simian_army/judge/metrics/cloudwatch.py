@@ -1,7 +1,5 @@
 """Read the values of CloudWatch metrics over time."""
 
-from __future__ import annotations
-
 import os
 from collections.abc import Iterator, Mapping, Sequence
 from datetime import UTC, datetime

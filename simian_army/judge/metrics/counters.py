@@ -4,8 +4,6 @@ A counter grows with uptime and resets to 0 on a restart, so a pod or instance t
 the rest.
 """
 
-from __future__ import annotations
-
 import re
 from collections.abc import Callable, Iterable, Sequence
 from itertools import pairwise

@@ -1,7 +1,5 @@
 """Recognise unsupported metrics file formats, such as Datadog exports, and suggest how to convert them."""
 
-from __future__ import annotations
-
 import re
 from pathlib import Path
 from shlex import quote

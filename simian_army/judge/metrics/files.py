@@ -1,7 +1,5 @@
 """Align the metrics from two CSV or JSON files, so that they have the same names, units and time buckets."""
 
-from __future__ import annotations
-
 import math
 import statistics
 from collections import Counter

@@ -1,7 +1,5 @@
 """Replace ``$members`` in a query, as in ``pod=~"$members"``, with the names of the pods or instances to measure."""
 
-from __future__ import annotations
-
 import re
 from collections.abc import Iterable, Iterator
 from contextlib import suppress

@@ -1,7 +1,5 @@
 """Read time series from Prometheus with PromQL range queries."""
 
-from __future__ import annotations
-
 import re
 from collections.abc import Mapping, Sequence
 from concurrent.futures import ThreadPoolExecutor

@@ -1,7 +1,5 @@
 """Read metric samples for the affected and unaffected pods or instances, in order and without duplicates."""
 
-from __future__ import annotations
-
 import math
 from collections.abc import Iterator, Sequence
 from typing import Protocol

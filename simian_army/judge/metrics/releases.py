@@ -3,8 +3,6 @@
 For CloudWatch, see ``cloudwatch.py``.
 """
 
-from __future__ import annotations
-
 import math
 from collections.abc import Callable, Iterator, Mapping, Sequence
 from concurrent.futures import ThreadPoolExecutor

@@ -1,7 +1,5 @@
 """Read a CSV or JSON file into rows that map column names to raw string values."""
 
-from __future__ import annotations
-
 import codecs
 import csv
 import io

@@ -3,8 +3,6 @@
 A query such as ``max by (path) (latency)`` returns one series per path. Each counts as a separate metric.
 """
 
-from __future__ import annotations
-
 import math
 import re
 from collections.abc import Iterable, Iterator, Mapping, Sequence

@@ -1,7 +1,5 @@
 """Create the Prometheus client for `simian judge` from command-line options and environment variables."""
 
-from __future__ import annotations
-
 import os
 import re
 from collections.abc import Sequence

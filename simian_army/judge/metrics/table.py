@@ -1,7 +1,5 @@
 """Parse a table of metrics from a file, classifying each column as timestamps, metric values or plain text."""
 
-from __future__ import annotations
-
 import math
 import re
 from collections.abc import Mapping, Sequence

@@ -1,7 +1,5 @@
 """Convert a run's ledger events into Kubernetes Events about the targets, their workloads and callers."""
 
-from __future__ import annotations
-
 import hashlib
 from collections.abc import Callable, Collection, Iterable, Iterator, Mapping, Sequence
 

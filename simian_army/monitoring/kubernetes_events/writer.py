@@ -1,7 +1,5 @@
 """Write Kubernetes Events about faults in a background thread, to avoid delaying injections and reverts."""
 
-from __future__ import annotations
-
 import threading
 from collections import deque
 from collections.abc import Callable, Iterable, Sequence

@@ -1,7 +1,5 @@
 """The built-in notifier, which uses Apprise to send notifications to chat, email, pager and webhook URLs."""
 
-from __future__ import annotations
-
 import logging
 import re
 import ssl

@@ -3,8 +3,6 @@
 The queues here are in memory. An agent uses them only for what it cannot deliver from the ledger (``dispatcher.py``).
 """
 
-from __future__ import annotations
-
 import math
 import threading
 from collections import deque

@@ -4,8 +4,6 @@ Names, labels and annotations come from tenants and are untrusted. They are sani
 not render them as markup or links.
 """
 
-from __future__ import annotations
-
 import re
 from collections.abc import Iterator, Mapping, Sequence
 from contextlib import suppress

@@ -1,7 +1,5 @@
 """The notifier for programs. It posts one JSON object, which ``docs/reference/metrics-and-events.md`` describes."""
 
-from __future__ import annotations
-
 import os
 from collections.abc import Mapping
 from functools import partial

@@ -3,8 +3,6 @@
 Before using any credentials, check that they belong to an account that the configuration allows.
 """
 
-from __future__ import annotations
-
 import threading
 from collections.abc import Callable, Iterator
 from contextlib import contextmanager, suppress

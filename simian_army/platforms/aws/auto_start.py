@@ -1,7 +1,5 @@
 """Use Amazon EventBridge Scheduler to start a stopped instance again at a set time."""
 
-from __future__ import annotations
-
 import hashlib
 import json
 from datetime import UTC, timedelta

@@ -1,7 +1,5 @@
 """Find the Application Load Balancers that send requests to an Auto Scaling group or an ECS service."""
 
-from __future__ import annotations
-
 from collections import defaultdict
 from collections.abc import Sequence
 from typing import Any

@@ -1,7 +1,5 @@
 """Describe EC2 instances in one account and region in batches, to reduce the number of API calls."""
 
-from __future__ import annotations
-
 from collections import defaultdict
 from collections.abc import Sequence
 

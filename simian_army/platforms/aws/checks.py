@@ -1,7 +1,5 @@
 """Check the agent's permissions in each account and region without changing anything."""
 
-from __future__ import annotations
-
 from collections.abc import Callable, Iterator, Mapping, Sequence
 from contextlib import suppress
 from typing import Any

@@ -1,7 +1,5 @@
 """Send requests to one account in one region."""
 
-from __future__ import annotations
-
 from typing import Any
 
 from simian_army.core.util.values import Value

@@ -1,7 +1,5 @@
 """Read the latest value of a CloudWatch metric, and the state of alarms, in every account and region."""
 
-from __future__ import annotations
-
 from collections.abc import Collection, Iterator, Mapping, Sequence
 from datetime import datetime, timedelta
 from typing import Any

@@ -1,7 +1,5 @@
 """Find out which EC2 instances are nodes of the fleet's Kubernetes cluster. Self-managed nodes need not have tags."""
 
-from __future__ import annotations
-
 from collections.abc import Callable, Iterator, Sequence
 
 from simian_army.core.model.entities import ASKED, Evidence, Selector, Target

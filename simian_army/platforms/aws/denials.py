@@ -1,7 +1,5 @@
 """Tell a missing permission from rejected credentials. Faults import this module, so it must not load botocore."""
 
-from __future__ import annotations
-
 from simian_army.core.util.errors import Forbidden, SimianError
 
 

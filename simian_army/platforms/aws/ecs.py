@@ -1,7 +1,5 @@
 """Read ECS clusters, services and tasks in batches, and determine a service's state."""
 
-from __future__ import annotations
-
 from collections.abc import Iterable, Mapping, Sequence
 from typing import TYPE_CHECKING, Any
 

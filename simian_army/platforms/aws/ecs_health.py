@@ -1,7 +1,5 @@
 """The health of an ECS service: which tasks are running, pass their health checks and receive requests."""
 
-from __future__ import annotations
-
 from collections.abc import Mapping, Sequence
 
 from simian_army.core.model.entities import Health, Json

@@ -1,7 +1,5 @@
 """Find out which EC2 instances are ECS hosts, which AWS calls container instances."""
 
-from __future__ import annotations
-
 from collections.abc import Iterator, Mapping, Sequence
 from contextlib import contextmanager
 from typing import Any

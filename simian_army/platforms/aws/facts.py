@@ -1,7 +1,5 @@
 """Validate AWS's descriptions of instances and Auto Scaling groups, and extract the values for ``Target.facts``."""
 
-from __future__ import annotations
-
 from collections.abc import Iterable, Mapping
 from datetime import UTC, datetime
 from typing import TYPE_CHECKING, Any

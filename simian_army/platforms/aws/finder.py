@@ -1,7 +1,5 @@
 """Find the AWS targets that match a selector: instances, Auto Scaling groups and other resources."""
 
-from __future__ import annotations
-
 from collections.abc import Mapping, Sequence
 from datetime import datetime
 from typing import Any

@@ -3,8 +3,6 @@
 A group is either an Auto Scaling group, or a set of instances that have the same value for a configured tag.
 """
 
-from __future__ import annotations
-
 from collections.abc import Mapping
 from typing import TYPE_CHECKING, NamedTuple
 

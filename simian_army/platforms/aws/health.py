@@ -4,8 +4,6 @@ The result shows how many instances are in service, which are changing state, an
 falls below its minimum size.
 """
 
-from __future__ import annotations
-
 from collections.abc import Container, Mapping, Sequence
 from math import ceil
 

@@ -1,7 +1,5 @@
 """List instances and Auto Scaling groups in every account and region."""
 
-from __future__ import annotations
-
 from collections.abc import Callable, Iterable, Sequence
 from concurrent.futures import ThreadPoolExecutor
 from typing import Any

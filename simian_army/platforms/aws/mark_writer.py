@@ -1,7 +1,5 @@
 """Add and remove the tags that mark a resource as having an active fault, handling concurrent tag changes."""
 
-from __future__ import annotations
-
 import threading
 from collections.abc import Callable, Mapping
 from typing import Any

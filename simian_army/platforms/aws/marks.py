@@ -1,7 +1,5 @@
 """Encode a mark (the signed record of an active fault) as AWS tags, and find such tags on a resource."""
 
-from __future__ import annotations
-
 import base64
 import binascii
 import re

@@ -1,7 +1,5 @@
 """The AWS platform: finds targets, reports their state, and modifies them for faults."""
 
-from __future__ import annotations
-
 import threading
 from collections.abc import Callable, Collection, Iterator, Mapping, Sequence
 from contextlib import suppress

@@ -1,7 +1,5 @@
 """Build an IAM policy from a list of actions, limiting each action to as few resources as possible."""
 
-from __future__ import annotations
-
 import json
 from collections import defaultdict
 from collections.abc import Collection, Iterable, Mapping

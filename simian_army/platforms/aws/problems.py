@@ -1,7 +1,5 @@
 """Read what AWS reports about the crashes and failed replacements in an Auto Scaling group or an ECS service."""
 
-from __future__ import annotations
-
 from collections.abc import Iterator, Sequence
 from contextlib import contextmanager
 

@@ -1,7 +1,5 @@
 """Read an Auto Scaling group's instance refreshes, which is how a new version is usually released to a group."""
 
-from __future__ import annotations
-
 from typing import TYPE_CHECKING
 
 from simian_army.core.util.values import Value

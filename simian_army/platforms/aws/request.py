@@ -1,7 +1,5 @@
 """Send one request to AWS, and translate failures into Simian Army exceptions."""
 
-from __future__ import annotations
-
 from collections.abc import Iterator, Mapping
 from typing import Any
 

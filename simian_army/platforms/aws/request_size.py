@@ -1,7 +1,5 @@
 """Keep requests within AWS's limits. Faults import this module, so it must not load botocore."""
 
-from __future__ import annotations
-
 from collections.abc import Iterator, Sequence
 
 GROUPS_PER_REQUEST = 50  # AWS's limit for Auto Scaling groups, unless the request sets MaxRecords

@@ -1,7 +1,5 @@
 """Create boto3 sessions and clients with the configured credentials, time limits and retries."""
 
-from __future__ import annotations
-
 import logging
 import os
 from collections.abc import Callable

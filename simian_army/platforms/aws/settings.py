@@ -1,7 +1,5 @@
 """The AWS accounts and regions that the fleet uses, and how to connect to them."""
 
-from __future__ import annotations
-
 from dataclasses import dataclass, field
 
 from simian_army.core.util.errors import ConfigError, Mistake

@@ -1,7 +1,5 @@
 """Signature Version 4 signing for requests not sent by botocore, such as queries to a managed Prometheus."""
 
-from __future__ import annotations
-
 import threading
 from collections.abc import Mapping
 from typing import Any

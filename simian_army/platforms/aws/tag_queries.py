@@ -3,8 +3,6 @@
 AWS evaluates part of each query as a server-side filter, and the rest is evaluated locally.
 """
 
-from __future__ import annotations
-
 import re
 from collections.abc import Mapping, Sequence
 from typing import Any

@@ -1,7 +1,5 @@
 """Read which targets pass the health checks of an Application or Network Load Balancer."""
 
-from __future__ import annotations
-
 from collections.abc import Iterable
 from typing import TYPE_CHECKING
 

@@ -3,8 +3,6 @@
 A shift cannot be tagged, so the fault's mark (its signed record) is stored in the shift's comment instead.
 """
 
-from __future__ import annotations
-
 import hmac
 from collections.abc import Iterator
 from datetime import UTC, datetime

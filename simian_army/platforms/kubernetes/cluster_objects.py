@@ -1,7 +1,5 @@
 """Read, create, patch, evict and delete Kubernetes objects, with preconditions and server-side dry runs."""
 
-from __future__ import annotations
-
 from collections.abc import Callable, Sequence
 from datetime import datetime
 from typing import Any

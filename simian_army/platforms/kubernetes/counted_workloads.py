@@ -1,7 +1,5 @@
 """Find what Prometheus may count for a workload: the requests to its Services, and its pods' progress."""
 
-from __future__ import annotations
-
 import re
 from collections import defaultdict
 from collections.abc import Collection, Container, Mapping, Sequence

@@ -1,7 +1,5 @@
 """Give Kubernetes faults their marks, commands in containers, and the settings of their helper pods."""
 
-from __future__ import annotations
-
 from collections.abc import Sequence
 from contextlib import suppress
 

@@ -1,7 +1,5 @@
 """The Kubernetes platform: connects to a cluster, finds targets and reports their state."""
 
-from __future__ import annotations
-
 from collections.abc import Callable, Collection, Iterator, Sequence
 from functools import partial
 

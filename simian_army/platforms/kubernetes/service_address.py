@@ -1,7 +1,5 @@
 """Find the address at which clients reach a workload: the cluster IP of a Service that selects its pods."""
 
-from __future__ import annotations
-
 import re
 from collections.abc import Collection, Iterable, Mapping
 from functools import partial

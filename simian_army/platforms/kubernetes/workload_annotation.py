@@ -1,7 +1,5 @@
 """Annotate a Deployment or an Argo Rollout without starting a rollout."""
 
-from __future__ import annotations
-
 import threading
 
 from simian_army.core.model.entities import Json, Target

@@ -1,7 +1,5 @@
 """Read the health of a workload that a probe identifies only by namespace and name."""
 
-from __future__ import annotations
-
 from simian_army.core.model.entities import Health, Target
 from simian_army.core.util.errors import PlatformError
 from simian_army.core.util.values import Value

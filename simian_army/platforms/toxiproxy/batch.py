@@ -3,8 +3,6 @@
 The server's proxies are listed only twice: once before the removals and once after.
 """
 
-from __future__ import annotations
-
 from collections.abc import Mapping, Sequence
 from concurrent.futures import ThreadPoolExecutor
 from typing import Any

@@ -1,7 +1,5 @@
 """The checks that `simian check` runs against toxiproxy."""
 
-from __future__ import annotations
-
 import ipaddress
 from collections.abc import Iterator, Sequence
 from urllib.parse import urlsplit

@@ -1,7 +1,5 @@
 """HTTP requests to one toxiproxy server. Every request has a timeout; reads are retried, and writes are sent once."""
 
-from __future__ import annotations
-
 import threading
 from collections.abc import Mapping
 from io import BytesIO

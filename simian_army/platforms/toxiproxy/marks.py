@@ -4,8 +4,6 @@ A fault's toxics share one name, followed by ``.1``, ``.2`` and so on. This suff
 single latency toxic. The suffix is not signed, because it plays no part in identifying the fault.
 """
 
-from __future__ import annotations
-
 import hashlib
 import hmac
 import json

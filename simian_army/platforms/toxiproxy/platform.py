@@ -1,7 +1,5 @@
 """The toxiproxy platform: find proxies, read them, and add and remove toxics."""
 
-from __future__ import annotations
-
 from collections import defaultdict
 from collections.abc import Callable, Collection, Iterator, Sequence
 from concurrent.futures import ThreadPoolExecutor

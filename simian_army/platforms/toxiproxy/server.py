@@ -1,7 +1,5 @@
 """Read the proxies of one toxiproxy server, and add and remove toxics, verifying each change."""
 
-from __future__ import annotations
-
 import re
 from collections.abc import Iterator, Mapping, Sequence
 from contextlib import contextmanager

@@ -1,7 +1,5 @@
 """The toxiproxy servers that the fleet uses, and how to connect to them."""
 
-from __future__ import annotations
-
 from simian_army.core.util.errors import ConfigError, Mistake
 from simian_army.core.util.text import split_url
 from simian_army.core.util.values import Value

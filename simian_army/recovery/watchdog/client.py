@@ -3,8 +3,6 @@
 No reversible fault is injected until a running watchdog has acknowledged the fault's record.
 """
 
-from __future__ import annotations
-
 import json
 import threading
 from collections.abc import Callable

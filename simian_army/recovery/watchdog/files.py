@@ -1,7 +1,5 @@
 """Store the watchdog's records of active faults as files in a directory, for a fleet that runs outside a cluster."""
 
-from __future__ import annotations
-
 import fcntl
 import os
 from collections.abc import Iterator, Sequence

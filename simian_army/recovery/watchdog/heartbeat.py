@@ -3,8 +3,6 @@
 Heartbeats are stored in the same place as the watchdog's fault records.
 """
 
-from __future__ import annotations
-
 from contextlib import suppress
 from datetime import datetime, timedelta
 from itertools import count

@@ -1,7 +1,5 @@
 """Store the watchdog's records of active faults as Secrets in the fleet's namespace. Used inside a cluster."""
 
-from __future__ import annotations
-
 import base64
 from collections.abc import Iterator, Mapping, Sequence
 from contextlib import contextmanager, suppress

@@ -1,7 +1,5 @@
 """The watchdog's record of one active fault: everything needed to revert it, signed with the fleet key."""
 
-from __future__ import annotations
-
 import hashlib
 import hmac
 import json

@@ -1,7 +1,5 @@
 """The watchdog process, which reverts each recorded fault at its deadline, or earlier if no agent is alive."""
 
-from __future__ import annotations
-
 import json
 import logging
 import threading

@@ -1,7 +1,5 @@
 """Read the watchdog's state: the faults that it is watching, and those it reverted while no agent was running."""
 
-from __future__ import annotations
-
 from collections.abc import Iterator, Mapping, Sequence
 from datetime import datetime, timedelta
 from typing import Any

@@ -4,8 +4,6 @@ The agent writes a record before it injects a fault. If the agent dies, the watc
 to revert the fault.
 """
 
-from __future__ import annotations
-
 from collections.abc import Sequence
 from typing import Literal, Protocol
 

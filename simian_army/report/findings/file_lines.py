@@ -3,8 +3,6 @@
 GitHub uses both, and GitLab uses only the paths.
 """
 
-from __future__ import annotations
-
 import re
 from array import array
 from collections import Counter

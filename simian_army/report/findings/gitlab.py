@@ -1,7 +1,5 @@
 """Write findings as a Code Quality report, which GitLab shows in merge requests."""
 
-from __future__ import annotations
-
 import json
 from collections.abc import Iterator, Sequence
 from hashlib import sha256

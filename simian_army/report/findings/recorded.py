@@ -1,7 +1,5 @@
 """Read the problems that a conformity run recorded, for its reports and the console."""
 
-from __future__ import annotations
-
 from collections.abc import Iterable, Sequence
 from datetime import datetime
 

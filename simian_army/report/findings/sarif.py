@@ -1,7 +1,5 @@
 """Write findings as SARIF, which GitHub and editors show as inline annotations."""
 
-from __future__ import annotations
-
 import json
 from collections import defaultdict
 from collections.abc import Iterator, Mapping, Sequence

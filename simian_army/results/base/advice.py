@@ -1,7 +1,5 @@
 """The next steps that do not depend on a failure's cause. ``cause_advice.py`` has those that do."""
 
-from __future__ import annotations
-
 from collections.abc import Iterable, Iterator
 
 from simian_army.core.evidence.causes import FailureCause, cause_words

@@ -1,7 +1,5 @@
 """Name the author of a halt, a resume or an approval."""
 
-from __future__ import annotations
-
 from collections.abc import Iterable
 
 from simian_army.core.events.event import AuditEvent, Phase

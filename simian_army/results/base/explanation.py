@@ -1,7 +1,5 @@
 """The explanation of a result, which every output renders: what happened, why, what users saw and what to do next."""
 
-from __future__ import annotations
-
 from collections.abc import Iterator
 from typing import Any
 

@@ -4,8 +4,6 @@ Both are stored in the ledger for use in reports: each ``Measurement`` in a MEAS
 the final CONCLUDED event.
 """
 
-from __future__ import annotations
-
 from collections.abc import Callable, Iterable, Iterator, Mapping, Sequence
 from contextlib import suppress
 from typing import Any, Literal, Protocol, runtime_checkable

@@ -1,7 +1,5 @@
 """The plain words in which explanations name faults, workloads and durations."""
 
-from __future__ import annotations
-
 import re
 from collections import Counter
 from collections.abc import Iterable, Mapping

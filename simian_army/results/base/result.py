@@ -1,7 +1,5 @@
 """The ``Result`` type for faults, runs and game days. All output formats use it, so they always agree."""
 
-from __future__ import annotations
-
 from collections.abc import Container, Iterable, Mapping
 from typing import Any
 

@@ -1,7 +1,5 @@
 """Reconstruct the history of a run and each of its faults from the run's events."""
 
-from __future__ import annotations
-
 from collections import Counter
 from collections.abc import Iterable, Sequence
 from contextlib import suppress

@@ -1,7 +1,5 @@
 """Summaries of the requests that a run sent. The ledger stores these instead of one row per request."""
 
-from __future__ import annotations
-
 from collections.abc import Iterable, Iterator, Sequence
 from itertools import groupby
 from math import ceil

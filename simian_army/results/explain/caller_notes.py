@@ -1,7 +1,5 @@
 """Describe what a run shows about the callers of its targets, and what a passed latency run leaves unproven."""
 
-from __future__ import annotations
-
 from collections.abc import Container, Iterable, Iterator, Mapping
 
 from simian_army.core.events.payloads.faults import EndData

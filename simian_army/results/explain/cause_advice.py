@@ -1,7 +1,5 @@
 """The next steps that follow from the cause of a failure."""
 
-from __future__ import annotations
-
 from collections.abc import Sequence
 
 from simian_army.core.evidence.causes import CauseCode, FailureCause

@@ -1,7 +1,5 @@
 """Name the cause of each workload's failure. A wrong cause is worse than none, so each rule needs an observation."""
 
-from __future__ import annotations
-
 import re
 from collections.abc import Iterator, Sequence
 

@@ -1,7 +1,5 @@
 """Name the cause of an Auto Scaling group's or ECS service's failure, and the AWS command to run next."""
 
-from __future__ import annotations
-
 import re
 from collections.abc import Iterator, Sequence
 

@@ -1,7 +1,5 @@
 """Find out why a caller failed under a delay, by comparing its requests' times with that delay."""
 
-from __future__ import annotations
-
 from simian_army.core.evidence.causes import CauseCode, FailureCause
 from simian_army.core.evidence.delay_times import LONGEST_WAIT, DelayTimes, Spread
 from simian_army.core.evidence.fault_evidence import ProbeEvidence, WorkloadEvidence

@@ -3,8 +3,6 @@
 This module also summarises the findings of monkeys that only inspect targets and never inject faults.
 """
 
-from __future__ import annotations
-
 from collections import Counter
 from collections.abc import Iterable, Iterator, Mapping, Sequence
 from typing import NamedTuple

@@ -1,7 +1,5 @@
 """Explain one fault's stored outcome, using its run's events."""
 
-from __future__ import annotations
-
 from collections.abc import Callable, Iterator, Mapping, Sequence
 from datetime import timedelta
 

@@ -1,7 +1,5 @@
 """Advise how to measure what users see, after a pass that measured nothing."""
 
-from __future__ import annotations
-
 from collections.abc import Mapping
 
 from simian_army.core.events.event import BY_INJECT

@@ -1,7 +1,5 @@
 """Choose the most telling facts about a failure that has no known cause."""
 
-from __future__ import annotations
-
 from collections.abc import Iterator
 from enum import IntEnum, auto
 

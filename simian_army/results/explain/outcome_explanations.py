@@ -1,7 +1,5 @@
 """Explain one fault's outcome from its JUDGED event alone, for operators or for the owner of some workloads."""
 
-from __future__ import annotations
-
 from collections.abc import Collection, Iterator, Mapping, Sequence
 from enum import Enum
 

@@ -1,7 +1,5 @@
 """Store a fault's verdict as its outcome (a JUDGED event), revise it if more evidence arrives, and read it back."""
 
-from __future__ import annotations
-
 from collections.abc import Callable, Iterable, Mapping
 
 from simian_army.core.events.backends import Ledger

@@ -1,7 +1,5 @@
 """Read the annotations in which an owner names a failure's cause, and build the command that sets them."""
 
-from __future__ import annotations
-
 import hashlib
 from collections.abc import Iterable, Iterator, Sequence
 

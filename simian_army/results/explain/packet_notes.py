@@ -1,7 +1,5 @@
 """Describe what a packet fault's counters showed."""
 
-from __future__ import annotations
-
 from collections.abc import Iterator
 
 from simian_army.core.evidence.fault_evidence import FaultEvidence

@@ -1,7 +1,5 @@
 """Describe what happened to pods during a run's faults."""
 
-from __future__ import annotations
-
 from collections.abc import Iterable, Iterator, Mapping, Sequence
 
 from simian_army.core.evidence.fault_evidence import WorkloadEvidence

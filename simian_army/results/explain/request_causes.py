@@ -3,8 +3,6 @@
 Each cause is an inference from timing, so it is named only if it explains nearly all failures, and no other cause does.
 """
 
-from __future__ import annotations
-
 from collections.abc import Sequence
 from http import HTTPStatus
 

@@ -1,7 +1,5 @@
 """Describe where a workload's failure stands on its way to being closed, and what its owner can do next."""
 
-from __future__ import annotations
-
 from collections.abc import Iterator, Mapping
 from datetime import datetime
 from enum import StrEnum

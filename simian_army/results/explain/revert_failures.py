@@ -1,7 +1,5 @@
 """Record why a fault could not be reverted, and suggest a kubectl command to repair the affected object."""
 
-from __future__ import annotations
-
 from simian_army.core.events.payloads.faults import EndData
 from simian_army.core.model.entities import Evidence, Json
 from simian_army.core.model.marks import LABEL, UNMARKED

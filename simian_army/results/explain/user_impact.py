@@ -1,7 +1,5 @@
 """Describe what test requests, real requests and workers' progress showed: the ``users`` line of an explanation."""
 
-from __future__ import annotations
-
 from collections.abc import Collection, Iterable, Iterator, Sequence
 
 from simian_army.core.evidence.fault_evidence import FaultEvidence, ProbeEvidence, VisitEvidence

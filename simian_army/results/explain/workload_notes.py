@@ -1,7 +1,5 @@
 """Describe who felt a run's faults, who was not tested, and which failures they closed."""
 
-from __future__ import annotations
-
 from collections.abc import Iterator, Mapping, Sequence
 
 from simian_army.core.events.payloads.results import OutcomeData

@@ -1,7 +1,5 @@
 """Build the events that record why a run, or one of its workloads, failed. They lift that failure's block."""
 
-from __future__ import annotations
-
 from collections import defaultdict
 from collections.abc import Collection, Iterable, Sequence
 from datetime import datetime

@@ -3,8 +3,6 @@
 simian_army/forecast/coverage.py builds the table.
 """
 
-from __future__ import annotations
-
 from collections import Counter, defaultdict
 from collections.abc import Iterable, Iterator, Mapping, Sequence
 from datetime import datetime, timedelta

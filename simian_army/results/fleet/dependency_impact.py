@@ -3,8 +3,6 @@
 It covers only direct users. Whether their own callers would fail in turn has not been measured, so it is not shown.
 """
 
-from __future__ import annotations
-
 import re
 from collections.abc import Sequence
 from datetime import datetime

@@ -1,7 +1,5 @@
 """Find the failures that an event has closed, or that a retest has left open, so that their owners can be notified."""
 
-from __future__ import annotations
-
 from collections.abc import Iterator, Sequence
 
 from simian_army.core.events.event import AuditEvent, Phase, owners_by_workload

@@ -1,7 +1,5 @@
 """Summarise a fleet: which workloads are failing, and what holds the fleet back. `status` and the console show it."""
 
-from __future__ import annotations
-
 from collections.abc import Iterator, Mapping, Sequence
 from enum import StrEnum
 from textwrap import shorten

@@ -1,7 +1,5 @@
 """Query the ledger for the data in the coverage table: each workload's latest test results and denied faults."""
 
-from __future__ import annotations
-
 from collections import defaultdict
 from collections.abc import Callable, Container, Iterator, Mapping, Sequence
 from datetime import datetime

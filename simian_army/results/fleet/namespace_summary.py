@@ -4,8 +4,6 @@ It has no free text, only names, times and the codes of `summary_codes.py`, beca
 workloads and quote their errors. Tenants can also edit it, so a summary that breaks any limit is rejected as a whole.
 """
 
-from __future__ import annotations
-
 from collections.abc import Iterator, Mapping, Sequence
 from datetime import datetime
 from typing import Annotated, Any, Literal

@@ -7,8 +7,6 @@ last stage, so runs before such a streak do not matter. We therefore load only e
 failure to determine the stage, and then read new runs as they are recorded.
 """
 
-from __future__ import annotations
-
 import threading
 from collections.abc import Collection, Iterable, Mapping, Sequence
 from typing import TYPE_CHECKING, NamedTuple

@@ -1,7 +1,5 @@
 """Decide whether a workload may be released now, for ``simian ready`` and the agent's HTTP server."""
 
-from __future__ import annotations
-
 import json
 import re
 from collections.abc import Iterable, Iterator, Mapping, Sequence

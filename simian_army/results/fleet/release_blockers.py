@@ -1,7 +1,5 @@
 """Query the ledger for release blockers: unfinished faults, and failed runs that have not been analysed."""
 
-from __future__ import annotations
-
 from collections.abc import Iterable, Iterator, Sequence
 from datetime import datetime
 from typing import Any, Literal

@@ -3,8 +3,6 @@
 A request is an analysis that came from the annotation ``RETEST``. It covers all of its workload's earlier failures.
 """
 
-from __future__ import annotations
-
 from collections.abc import Collection, Mapping, Sequence
 from datetime import datetime
 

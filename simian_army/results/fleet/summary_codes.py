@@ -1,7 +1,5 @@
 """The codes in a namespace's summary, and their fixed texts. Other versions read the codes, so do not rename them."""
 
-from __future__ import annotations
-
 from collections.abc import Mapping
 
 ELIGIBLE = "eligible"

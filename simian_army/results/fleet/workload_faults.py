@@ -1,7 +1,5 @@
 """Determine which workloads a run's faults reached, and the result for each of them."""
 
-from __future__ import annotations
-
 from collections.abc import Callable, Iterator, Mapping, Sequence
 from typing import NamedTuple
 

@@ -1,7 +1,5 @@
 """Decide a workload's state. `simian why`, the namespace's summary and the console all render this one view."""
 
-from __future__ import annotations
-
 from collections.abc import Collection, Mapping, Sequence
 from datetime import datetime
 from enum import StrEnum

@@ -3,8 +3,6 @@
 A weakness remembers each route as an experiment of its own, so that different runs can settle different routes.
 """
 
-from __future__ import annotations
-
 from collections.abc import Iterable, Mapping
 from math import inf
 

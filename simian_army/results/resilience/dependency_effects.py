@@ -1,7 +1,5 @@
 """Reduce a workload's dependency table to its worst outcome for each kind of failure."""
 
-from __future__ import annotations
-
 from collections.abc import Mapping, Sequence
 from typing import Annotated, Literal, get_args
 

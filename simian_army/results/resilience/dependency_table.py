@@ -1,7 +1,5 @@
 """Put the measured facts about a workload's dependencies into words, as a table with one row per route."""
 
-from __future__ import annotations
-
 from collections.abc import Iterable, Iterator, Sequence
 from typing import Any
 

@@ -1,7 +1,5 @@
 """Describe what an attended test has found to test, and how scheduled tests can cover it too."""
 
-from __future__ import annotations
-
 from typing import Any
 
 from msgspec import to_builtins

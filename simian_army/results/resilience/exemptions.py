@@ -1,7 +1,5 @@
 """Suggest how an owner can accept a weakness."""
 
-from __future__ import annotations
-
 from datetime import date, timedelta
 from shlex import quote
 

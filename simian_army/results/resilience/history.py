@@ -1,7 +1,5 @@
 """Look up a workload's latest resilience test results, and the weaknesses that are still open."""
 
-from __future__ import annotations
-
 from collections.abc import Callable, Iterable, Mapping
 from datetime import datetime
 

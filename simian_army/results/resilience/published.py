@@ -4,8 +4,6 @@ Anyone who can edit the workload can write this annotation. It therefore has no 
 and fixed words, and a summary that breaks any limit is rejected as a whole.
 """
 
-from __future__ import annotations
-
 from collections.abc import Iterable, Iterator
 from contextlib import suppress
 from datetime import datetime, timedelta

@@ -1,7 +1,5 @@
 """Decide whether a workload passed its resilience tests, and build the commands that patch or annotate it."""
 
-from __future__ import annotations
-
 import json
 from collections.abc import Iterator, Mapping, Sequence
 

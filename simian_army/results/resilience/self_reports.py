@@ -3,8 +3,6 @@
 It is shown next to the results in the ledger, and nothing else depends on it.
 """
 
-from __future__ import annotations
-
 from collections.abc import Sequence
 from datetime import datetime
 from typing import Literal

@@ -1,7 +1,5 @@
 """Group the checks without a result by their reason, so that each reason is shown once."""
 
-from __future__ import annotations
-
 from collections.abc import Iterator, Sequence
 
 from simian_army.core.model.resilience.model import CheckResult, ResilienceTest

@@ -1,7 +1,5 @@
 """List what resilience tests did not cover, for their headline and for ``simian test --fail-on not-tested``."""
 
-from __future__ import annotations
-
 from collections.abc import Iterator, Sequence
 
 from simian_army.core.model.resilience.dependency_facts import AFTER_DEMOTION, Cell, DependencyFacts

@@ -1,7 +1,5 @@
 """Report how many writes a test has sent."""
 
-from __future__ import annotations
-
 from simian_army.core.model.resilience.model import ResilienceReport
 from simian_army.results.base.result import Result
 

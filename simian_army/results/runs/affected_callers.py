@@ -1,7 +1,5 @@
 """Determine from the ledger which callers a fault affected, and which it may have affected through them."""
 
-from __future__ import annotations
-
 from collections.abc import Iterable, Mapping, Sequence
 
 from simian_army.core.events.event import AuditEvent, Phase

@@ -3,8 +3,6 @@
 The check is about the alert, so it changes only the step's result, and never a workload's outcome.
 """
 
-from __future__ import annotations
-
 from collections.abc import Sequence
 
 from simian_army.core.evidence.alerts import AlertChange, AlertResult

@@ -1,7 +1,5 @@
 """Find out which of a run's failures have been closed, and why a retest left one open."""
 
-from __future__ import annotations
-
 import sys
 from collections.abc import Iterable
 

@@ -1,7 +1,5 @@
 """Determine what a run is still waiting for. ``view.py`` derives the run's stage from that."""
 
-from __future__ import annotations
-
 from collections.abc import Sequence
 from datetime import datetime, timedelta, tzinfo
 

@@ -1,7 +1,5 @@
 """List each workload's failures, and track which are open. Each outcome stores what it closed (see ``retests.py``)."""
 
-from __future__ import annotations
-
 from collections import Counter
 from collections.abc import Collection, Iterable, Iterator, Mapping, Sequence
 from datetime import datetime

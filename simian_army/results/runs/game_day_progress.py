@@ -3,8 +3,6 @@
 Commands take effect as the events are replayed, so every process sees the same state, and a crash loses no command.
 """
 
-from __future__ import annotations
-
 from collections.abc import Iterable, Sequence
 from datetime import datetime, timedelta
 from itertools import takewhile

@@ -4,8 +4,6 @@ A step is judged against its expected outcome. For example, a step that tests th
 fault.
 """
 
-from __future__ import annotations
-
 from collections.abc import Mapping
 
 from simian_army.core.evidence.fault_evidence import ResultKind

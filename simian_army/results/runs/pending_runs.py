@@ -1,7 +1,5 @@
 """Describe a run that awaits approval. Every output shows this description, so that no approver decides blindly."""
 
-from __future__ import annotations
-
 from collections.abc import Iterator, Sequence
 from datetime import datetime
 

@@ -1,7 +1,5 @@
 """Combine a run's stored outcomes. Commands, reports, metrics and notifications all get the result from this module."""
 
-from __future__ import annotations
-
 from collections import Counter
 from collections.abc import Iterable, Iterator, Sequence
 

@@ -3,8 +3,6 @@
 A failure shows as soon as it is certain. Every other result waits until the run has finished.
 """
 
-from __future__ import annotations
-
 from collections.abc import Iterable, Mapping, Sequence
 from datetime import datetime, timedelta
 from enum import StrEnum

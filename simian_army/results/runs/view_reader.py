@@ -1,7 +1,5 @@
 """Read from the ledger what ``view_run`` needs besides a run's own events."""
 
-from __future__ import annotations
-
 from collections.abc import Callable, Iterable, Sequence
 from datetime import datetime, timedelta
 from itertools import takewhile

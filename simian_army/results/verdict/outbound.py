@@ -4,8 +4,6 @@ Failing quickly without a dependency is not a weakness. Crashing, not reconnecti
 is, and so is breaking a promise in the owner's annotations.
 """
 
-from __future__ import annotations
-
 from simian_army.core.evidence.causes import CauseCode, FailureCause
 from simian_army.core.evidence.fault_evidence import FaultEvidence, ProbeEvidence
 from simian_army.core.model.outbound_ports import LOCK_FREE_PORTS, describe_port

@@ -1,7 +1,5 @@
 """Judge the real requests to one Service during a fault, compared with earlier windows."""
 
-from __future__ import annotations
-
 import math
 from typing import Literal
 

@@ -1,7 +1,5 @@
 """Find the workloads that the counters in Prometheus measured during a fault, and those that were harmed."""
 
-from __future__ import annotations
-
 from collections.abc import Container, Iterable
 
 from simian_army.core.evidence.fault_evidence import FaultEvidence

@@ -1,7 +1,5 @@
 """Describe what the counters showed, and which of the owners' annotations applied."""
 
-from __future__ import annotations
-
 from collections import defaultdict
 from collections.abc import Iterator, Mapping, Sequence
 

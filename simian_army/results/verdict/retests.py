@@ -4,8 +4,6 @@ A retest closes a failure if the same fault, at least as harsh (``describe_short
 the same role, and whatever failed then was measured and held (``judge_retest``).
 """
 
-from __future__ import annotations
-
 from collections.abc import Container, Mapping
 from contextlib import suppress
 from datetime import timedelta

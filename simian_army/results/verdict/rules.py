@@ -12,8 +12,6 @@ A workload's role is ``target``, ``affected`` (elsewhere in the blast radius) or
 probe with ``requests`` is called a route. The manual's table of results lists the rules' docstrings.
 """
 
-from __future__ import annotations
-
 import math
 from collections.abc import Callable, Iterable, Iterator, Mapping, Sequence
 

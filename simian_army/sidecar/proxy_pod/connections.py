@@ -1,7 +1,5 @@
 """Read this pod's connections from ``/proc/net``, and find those that are stalled."""
 
-from __future__ import annotations
-
 import sys
 import threading
 from collections.abc import Iterable

@@ -4,8 +4,6 @@ Each iteration reconciles the actual state with the desired state, so the pod re
 restarts.
 """
 
-from __future__ import annotations
-
 import threading
 from collections.abc import Callable
 from contextlib import suppress

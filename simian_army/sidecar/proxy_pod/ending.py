@@ -1,7 +1,5 @@
 """Decide when the fault is over: its time is up, the agent has ended it, or the agent has gone silent."""
 
-from __future__ import annotations
-
 from contextlib import suppress
 from datetime import datetime
 from pathlib import Path

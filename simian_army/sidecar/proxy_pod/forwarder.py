@@ -7,8 +7,6 @@ immediately and connects to the upstreams concurrently.
 The forwarder runs in its own container, so that a controller failure does not disconnect any clients.
 """
 
-from __future__ import annotations
-
 import asyncio
 import resource
 import signal

@@ -1,7 +1,5 @@
 """Measure the response time of a Service or an external host before, during and after the fault."""
 
-from __future__ import annotations
-
 from collections.abc import Iterable, Mapping, Sequence
 from typing import Any, Protocol
 

@@ -1,7 +1,5 @@
 """The requests that measure the response time of a Service or an external host."""
 
-from __future__ import annotations
-
 import socket
 import ssl
 from collections.abc import Sequence

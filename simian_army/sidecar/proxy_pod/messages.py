@@ -7,8 +7,6 @@ that the controller logs is a ``ProxyStatus``.
 The agent and the controller may be different versions. Both ignore unknown fields, and a new field needs a default.
 """
 
-from __future__ import annotations
-
 import os
 import sys
 from collections.abc import Mapping, Sequence

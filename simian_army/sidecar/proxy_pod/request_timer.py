@@ -1,7 +1,5 @@
 """Measure how long requests take."""
 
-from __future__ import annotations
-
 import math
 import threading
 from collections import deque

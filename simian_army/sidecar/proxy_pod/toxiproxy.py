@@ -1,7 +1,5 @@
 """Reconcile this pod's toxiproxy with the desired proxies and toxics."""
 
-from __future__ import annotations
-
 from collections.abc import Collection, Iterable, Mapping
 from contextlib import suppress
 from http.client import HTTPConnection, HTTPException

@@ -4,8 +4,6 @@ toxiproxy could dial an external host directly, but anyone who controls the host
 connections into the cluster. So the name is resolved and checked here, for each connection.
 """
 
-from __future__ import annotations
-
 import asyncio
 import os
 import socket

@@ -1,7 +1,5 @@
 """Find the chart's agent with the user's kubectl, so that the plug-in logs in exactly as kubectl does."""
 
-from __future__ import annotations
-
 import json
 import shlex
 import subprocess

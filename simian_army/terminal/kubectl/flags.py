@@ -1,7 +1,5 @@
 """kubectl's global flags, which the plug-in forwards to every call of kubectl. ``kubectl options`` lists them."""
 
-from __future__ import annotations
-
 from collections.abc import Sequence
 
 SECRET_FLAGS = ("--token", "--password")

@@ -1,7 +1,5 @@
 """The parsed command line of the `kubectl simian` plug-in."""
 
-from __future__ import annotations
-
 from collections.abc import Mapping
 from pathlib import Path
 from typing import Any

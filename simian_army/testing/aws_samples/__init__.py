@@ -3,8 +3,6 @@
 On its own, ``CloudWorld`` creates only plain instances and Auto Scaling groups.
 """
 
-from __future__ import annotations
-
 from abc import ABC, abstractmethod
 from collections.abc import Callable, Mapping, Sequence
 from typing import Any, ClassVar

@@ -1,7 +1,5 @@
 """Databases and caches that can fail over."""
 
-from __future__ import annotations
-
 from collections.abc import Mapping
 from contextlib import suppress
 from typing import Any, ClassVar

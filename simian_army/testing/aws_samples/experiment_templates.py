@@ -1,7 +1,5 @@
 """FIS experiment templates, each with its target resources and an alarm that serves as its stop condition."""
 
-from __future__ import annotations
-
 from collections.abc import Mapping
 from contextlib import suppress
 from typing import Any, ClassVar

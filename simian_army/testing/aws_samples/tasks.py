@@ -1,7 +1,5 @@
 """ECS tasks for ``CloudWorld``."""
 
-from __future__ import annotations
-
 from collections.abc import Mapping
 from typing import Any, ClassVar
 

@@ -1,7 +1,5 @@
 """Load balancers, Auto Scaling groups and EKS clusters in three zones, with zonal shift enabled."""
 
-from __future__ import annotations
-
 from abc import abstractmethod
 from collections.abc import Mapping, Sequence
 from functools import cached_property

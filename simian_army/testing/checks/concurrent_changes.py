@@ -1,7 +1,5 @@
 """Check that a revert preserves concurrent changes by other writers, and that forged marks are ignored."""
 
-from __future__ import annotations
-
 from dataclasses import dataclass, replace
 from typing import Any
 

@@ -1,7 +1,5 @@
 """Simulate a crash or a lost response at every platform call, and check that the fault can still be reverted."""
 
-from __future__ import annotations
-
 from collections.abc import Callable
 from contextlib import suppress
 from dataclasses import replace

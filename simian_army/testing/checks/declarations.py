@@ -1,7 +1,5 @@
 """Check what a fault kind declares: its documentation, parameters, undo data and permissions."""
 
-from __future__ import annotations
-
 import re
 from collections.abc import Iterator
 from typing import cast

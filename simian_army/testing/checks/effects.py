@@ -1,7 +1,5 @@
 """Check that a fault changes only what it declares, and that its revert undoes those changes."""
 
-from __future__ import annotations
-
 from collections.abc import Sequence
 from contextlib import suppress
 from dataclasses import replace

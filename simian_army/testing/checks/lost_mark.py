@@ -1,7 +1,5 @@
 """Check that a revert does not falsely report success if the fault's mark (annotation or tag) has been removed."""
 
-from __future__ import annotations
-
 from contextlib import suppress
 
 from simian_army.testing.diff import changed_paths, path_text

@@ -1,7 +1,5 @@
 """Check that a process connected to the wrong cluster, account or server never reports a fault as reverted."""
 
-from __future__ import annotations
-
 from collections.abc import Callable
 from dataclasses import replace
 

@@ -4,8 +4,6 @@
 the lease and stops competing.
 """
 
-from __future__ import annotations
-
 import json
 import os
 import signal

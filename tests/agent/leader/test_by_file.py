@@ -1,7 +1,5 @@
 """The file-based lease, with a corrupt, deleted or replaced file."""
 
-from __future__ import annotations
-
 import json
 from concurrent.futures import ThreadPoolExecutor
 from pathlib import Path

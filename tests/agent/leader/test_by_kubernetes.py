@@ -1,7 +1,5 @@
 """The Kubernetes Lease: how API server failures affect the leader and a standby."""
 
-from __future__ import annotations
-
 import threading
 from collections.abc import Iterator
 from dataclasses import dataclass, field

@@ -1,7 +1,5 @@
 """The PostgreSQL lease: how server failures affect the leader."""
 
-from __future__ import annotations
-
 from collections.abc import Callable, Iterator
 from contextlib import ExitStack
 

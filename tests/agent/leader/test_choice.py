@@ -1,7 +1,5 @@
 """The configuration determines where a fleet's lease is stored, and its duration."""
 
-from __future__ import annotations
-
 from pathlib import Path
 
 import pytest

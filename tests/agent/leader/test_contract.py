@@ -1,7 +1,5 @@
 """There is never more than one leader, whichever backend stores the lease."""
 
-from __future__ import annotations
-
 import signal
 import uuid
 from collections.abc import Iterator

@@ -1,7 +1,5 @@
 """A lease expires on time, despite clock jumps and backend failures."""
 
-from __future__ import annotations
-
 import threading
 from dataclasses import dataclass, field
 from datetime import timedelta

@@ -1,7 +1,5 @@
 """An HTTP client for Simian Army's server, and a stub Prometheus with metrics for some releases."""
 
-from __future__ import annotations
-
 import json
 import math
 import re

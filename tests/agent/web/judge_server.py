@@ -1,7 +1,5 @@
 """A running canary judge, and its configuration."""
 
-from __future__ import annotations
-
 from collections.abc import Callable, Iterator
 from contextlib import contextmanager
 from dataclasses import dataclass

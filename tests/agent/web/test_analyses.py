@@ -1,7 +1,5 @@
 """Canary analyses with several steps, retries, namespaces and unusual queries."""
 
-from __future__ import annotations
-
 from collections.abc import Iterator
 from pathlib import Path
 from urllib.parse import unquote_plus

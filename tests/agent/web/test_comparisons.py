@@ -1,7 +1,5 @@
 """A rollout tool requests a verdict over HTTP on whether the new release is worse than the old one."""
 
-from __future__ import annotations
-
 import socket
 import threading
 from collections.abc import Iterator

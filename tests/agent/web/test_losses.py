@@ -1,7 +1,5 @@
 """The agent stores its canary verdicts in the ledger, so that small regressions accumulate."""
 
-from __future__ import annotations
-
 from collections.abc import Iterator
 from functools import partial
 

@@ -1,7 +1,5 @@
 """The server for metrics and health checks responds correctly, even to misbehaving clients."""
 
-from __future__ import annotations
-
 import socket
 import threading
 from contextlib import ExitStack, closing, contextmanager, suppress

@@ -1,7 +1,5 @@
 """The agent reports to an Argo CD hook whether a workload may be released."""
 
-from __future__ import annotations
-
 from pathlib import Path
 
 from simian_army.app.web import open_agents_server

@@ -1,7 +1,5 @@
 """The fixtures ``shop``, whose directory represents the agent's pod, and ``laptop``."""
 
-from __future__ import annotations
-
 import json
 import os
 import sys

@@ -4,8 +4,6 @@ Its ``exec`` runs ``simian`` in the agent's folder. As in a real cluster, that p
 kubectl. `tests/helm/test_plugin_node.py` uses the real kubectl.
 """
 
-from __future__ import annotations
-
 import base64
 import json
 import os

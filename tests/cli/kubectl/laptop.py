@@ -1,7 +1,5 @@
 """An operator's machine: it has the plug-in and a fake kubectl, but neither the fleet's configuration nor its ledger."""
 
-from __future__ import annotations
-
 import json
 import subprocess
 import sys

@@ -1,7 +1,5 @@
 """The plug-in finds the file arguments in a command line, and rejects commands that cannot work in the agent's pod."""
 
-from __future__ import annotations
-
 import shlex
 from pathlib import Path
 

@@ -1,7 +1,5 @@
 """The fallback halt follows the chart's own ConfigMap, whatever else carries its label."""
 
-from __future__ import annotations
-
 import pytest
 
 from tests.cli.kubectl.laptop import agent_pod

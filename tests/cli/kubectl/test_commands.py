@@ -1,7 +1,5 @@
 """Commands run in the agent's pod as if they ran on the operator's machine."""
 
-from __future__ import annotations
-
 import json
 import re
 import signal

@@ -1,7 +1,5 @@
 """A game day from the operator's file runs in the agent's pod, and never continues without the operator."""
 
-from __future__ import annotations
-
 import json
 import os
 import signal

@@ -1,7 +1,5 @@
 """`kubectl simian inject` runs in the agent's pod, and its fault never outlasts the operator's connection."""
 
-from __future__ import annotations
-
 import signal
 
 import pytest

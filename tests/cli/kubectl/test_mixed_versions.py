@@ -1,7 +1,5 @@
 """During an upgrade, programs of two releases can halt and revert faults for each other, but not start them."""
 
-from __future__ import annotations
-
 import json
 import subprocess
 import sys

@@ -1,7 +1,5 @@
 """The plug-in switches to a restricted session if the policy denies the usual one, and a halt always goes ahead."""
 
-from __future__ import annotations
-
 import json
 import re
 from urllib.parse import parse_qs, urlsplit

@@ -1,7 +1,5 @@
 """In a pod of the chart, suggested commands use the plug-in."""
 
-from __future__ import annotations
-
 from collections.abc import Iterator
 from pathlib import Path
 

@@ -1,7 +1,5 @@
 """A restricted session trusts no input. The client here speaks the protocol without the plug-in's own checks."""
 
-from __future__ import annotations
-
 import base64
 import json
 import subprocess

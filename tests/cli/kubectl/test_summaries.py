@@ -1,7 +1,5 @@
 """For an engineer who may not exec, ``why`` and ``audit --target`` show the namespace's summary."""
 
-from __future__ import annotations
-
 import json
 import re
 from datetime import timedelta

@@ -1,7 +1,5 @@
 """Find every regular expression in the source, and generate inputs that would cause excessive backtracking."""
 
-from __future__ import annotations
-
 import ast
 import pkgutil
 import re

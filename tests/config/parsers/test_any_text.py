@@ -1,7 +1,5 @@
 """Each parser either accepts its input, or rejects it quickly with a short error message."""
 
-from __future__ import annotations
-
 from collections.abc import Callable
 from functools import partial
 from typing import NamedTuple

@@ -1,7 +1,5 @@
 """Calendar events cover the days that their recurrence rules specify, and overly expensive calendars are rejected."""
 
-from __future__ import annotations
-
 from datetime import UTC, date, datetime, time, timedelta
 from typing import NamedTuple
 from zoneinfo import ZoneInfo

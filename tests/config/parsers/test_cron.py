@@ -1,7 +1,5 @@
 """Cron expressions fire at the same times as in APScheduler, and invalid ones are rejected."""
 
-from __future__ import annotations
-
 from datetime import UTC, datetime, timedelta
 from itertools import islice
 

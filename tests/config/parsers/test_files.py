@@ -1,7 +1,5 @@
 """A file with any encoding or content is either parsed, or rejected with a list of errors."""
 
-from __future__ import annotations
-
 import re
 from collections.abc import Callable
 from pathlib import Path

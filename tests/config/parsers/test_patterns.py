@@ -1,7 +1,5 @@
 """Every regular expression runs in linear time on any label, file or response."""
 
-from __future__ import annotations
-
 import re
 import signal
 import time

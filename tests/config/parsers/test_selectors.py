@@ -1,7 +1,5 @@
 """Label selectors are parsed as in Kubernetes, with any placement of whitespace and commas."""
 
-from __future__ import annotations
-
 import re
 from collections.abc import Iterator, Mapping
 

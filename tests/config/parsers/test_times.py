@@ -1,7 +1,5 @@
 """Parsing times, days and amounts, and round-tripping their printed forms."""
 
-from __future__ import annotations
-
 from collections.abc import Callable
 from datetime import date, timedelta
 from fractions import Fraction

@@ -1,7 +1,5 @@
 """Generate realistic typos by changing a few characters of a valid example."""
 
-from __future__ import annotations
-
 from collections.abc import Sequence
 
 from hypothesis import strategies as st

@@ -1,7 +1,5 @@
 """A proxy in front of a platform's API server, which rejects or interrupts selected requests."""
 
-from __future__ import annotations
-
 import http.client
 import socket
 import threading

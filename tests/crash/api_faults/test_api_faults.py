@@ -1,7 +1,5 @@
 """If any one API request fails, the fault is still injected at most once, ends, and is recorded in the ledger."""
 
-from __future__ import annotations
-
 import os
 import sqlite3
 from collections.abc import Iterator, Mapping, Sequence

@@ -7,8 +7,6 @@
   process that injected it may still restore its field, once, before the watchdog is due, and never for a cordon.
 """
 
-from __future__ import annotations
-
 from collections.abc import Callable, Iterable, Iterator
 from copy import deepcopy
 from dataclasses import dataclass, field

@@ -1,7 +1,5 @@
 """An in-memory platform, with nodes for real fault kinds to change and a network that can fail in several ways."""
 
-from __future__ import annotations
-
 import itertools
 from collections.abc import Callable, Collection, Iterator, Mapping, Sequence
 from contextlib import contextmanager

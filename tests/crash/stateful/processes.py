@@ -3,8 +3,6 @@
 They can crash before or after any write, and the ledger can be unreachable.
 """
 
-from __future__ import annotations
-
 import threading
 from collections.abc import Callable, Collection
 from contextlib import ExitStack, suppress

@@ -1,7 +1,5 @@
 """A platform, an agent, a watchdog and a ledger, on a clock that the test controls."""
 
-from __future__ import annotations
-
 import atexit
 import shutil
 import sqlite3

@@ -1,7 +1,5 @@
 """Another user with write access to nodes, whose changes must be preserved and whose forged marks must be ignored."""
 
-from __future__ import annotations
-
 import json
 from collections.abc import Callable
 from dataclasses import dataclass

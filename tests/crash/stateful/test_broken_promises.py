@@ -1,7 +1,5 @@
 """The simulation detects violated invariants. Each test plants one bug, in this process only."""
 
-from __future__ import annotations
-
 from collections.abc import Callable
 from dataclasses import dataclass
 from typing import Any

@@ -2,8 +2,6 @@
 
 # ruff: noqa: N805 - what happens is told with the simulation, not with the machine of Hypothesis
 
-from __future__ import annotations
-
 import logging
 import math
 import os

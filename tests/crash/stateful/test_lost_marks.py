@@ -1,7 +1,5 @@
 """What happens to a held fault when a tenant removes its mark. Random histories rarely get this far."""
 
-from __future__ import annotations
-
 from contextlib import closing
 
 import pytest

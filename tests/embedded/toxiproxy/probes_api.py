@@ -1,7 +1,5 @@
 """Parity probes for toxiproxy's HTTP API."""
 
-from __future__ import annotations
-
 import json
 import re
 

@@ -1,7 +1,5 @@
 """Parity probes for the effect of toxics on a proxy's data and connections."""
 
-from __future__ import annotations
-
 from tests.embedded.parity import Json, Probes
 from tests.embedded.toxiproxy.toxiproxy_api import PATIENCE, Client, ProbedApi, rounded
 from tests.refusing import refusing_port

@@ -1,7 +1,5 @@
 """The embedded toxiproxy behaves like a real one, except as listed in simian_army/embedded/README.md."""
 
-from __future__ import annotations
-
 from collections.abc import Iterator
 from pathlib import Path
 

@@ -1,7 +1,5 @@
 """How the embedded toxiproxy starts and stops, records changes, and survives bad requests."""
 
-from __future__ import annotations
-
 import socket
 import threading
 from contextlib import suppress

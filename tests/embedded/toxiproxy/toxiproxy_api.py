@@ -1,7 +1,5 @@
 """Helpers for toxiproxy's parity probes: an API client, an upstream echo server, and clients for the proxies."""
 
-from __future__ import annotations
-
 import socket
 import threading
 from contextlib import suppress

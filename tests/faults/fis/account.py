@@ -1,7 +1,5 @@
 """An embedded AWS account with experiment templates, and a fleet with the default guards whose monkey runs them."""
 
-from __future__ import annotations
-
 from collections.abc import Iterator, Mapping
 from contextlib import contextmanager
 from dataclasses import dataclass, field

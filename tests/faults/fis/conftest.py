@@ -1,7 +1,5 @@
 """One embedded AWS server per test file, which is reset for each test."""
 
-from __future__ import annotations
-
 from collections.abc import Iterator
 from pathlib import Path
 

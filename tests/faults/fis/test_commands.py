@@ -1,7 +1,5 @@
 """The commands support experiment templates, and a fleet without the ``fis`` fault never calls FIS."""
 
-from __future__ import annotations
-
 import pytest
 
 from simian_army.cli.check import check

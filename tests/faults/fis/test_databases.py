@@ -1,7 +1,5 @@
 """Experiments on databases and caches get the refusals and the recovery checks of `db-failover`."""
 
-from __future__ import annotations
-
 from contextlib import nullcontext
 
 import pytest

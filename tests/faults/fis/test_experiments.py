@@ -1,7 +1,5 @@
 """An experiment is started once, monitored and stopped, and gets the correct result however FIS behaves."""
 
-from __future__ import annotations
-
 from collections.abc import Iterator
 from contextlib import AbstractContextManager
 from datetime import timedelta

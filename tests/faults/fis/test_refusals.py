@@ -1,7 +1,5 @@
 """A template runs only if every resource that it could affect is known and opted in. `simian why` explains denials."""
 
-from __future__ import annotations
-
 from collections.abc import Callable, Iterator
 from pathlib import Path
 from typing import Any

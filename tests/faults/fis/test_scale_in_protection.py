@@ -1,7 +1,5 @@
 """No fault takes down an instance that is protected from scale-in, directly or through FIS, unless its monkey may."""
 
-from __future__ import annotations
-
 import pytest
 
 from simian_army.forecast.why import why

@@ -1,7 +1,5 @@
 """An experiment is denied if a group that it could affect is being released, or a candidate is not in service."""
 
-from __future__ import annotations
-
 import pytest
 
 from simian_army.embedded.aws_additions.auto_scaling import AutoScaling

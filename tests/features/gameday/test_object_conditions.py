@@ -1,7 +1,5 @@
 """GitOps tools can wait for a GameDay: kstatus reads its conditions Reconciling and Stalled."""
 
-from __future__ import annotations
-
 from datetime import UTC, datetime
 
 import pytest

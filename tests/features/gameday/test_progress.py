@@ -1,7 +1,5 @@
 """A game day's progress and step results are derived from the ledger's events."""
 
-from __future__ import annotations
-
 import threading
 from collections.abc import Iterator
 from dataclasses import replace

@@ -1,7 +1,5 @@
 """A game day's steady state is still measured for a while after the last fault, because metrics lag."""
 
-from __future__ import annotations
-
 from collections.abc import Sequence
 from threading import Event
 

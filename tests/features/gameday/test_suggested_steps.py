@@ -1,7 +1,5 @@
 """The order of the steps in a suggested game day."""
 
-from __future__ import annotations
-
 from simian_army.core.model.entities import Target
 from simian_army.core.model.kubernetes.workload_facts import PastFault
 from simian_army.features.gameday.suggested_steps import WorkloadContext, by_urgency, possible_steps

@@ -1,7 +1,5 @@
 """The Deployment shop/web as plain objects, and the test pod that is planned for it."""
 
-from __future__ import annotations
-
 from copy import deepcopy
 from datetime import UTC, datetime, timedelta
 

@@ -1,7 +1,5 @@
 """The Deployment ``web`` in its own namespace of a real control plane, and a metrics API for its autoscaler."""
 
-from __future__ import annotations
-
 import json
 import ssl
 import subprocess

@@ -1,7 +1,5 @@
 """The priority of a test pod whose user may not list PriorityClasses."""
 
-from __future__ import annotations
-
 import pytest
 
 from simian_army.core.util.errors import Forbidden, Refused

@@ -1,7 +1,5 @@
 """The test pod's sidecar, over real sockets on loopback."""
 
-from __future__ import annotations
-
 import ast
 import asyncio
 import functools

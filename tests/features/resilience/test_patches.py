@@ -1,7 +1,5 @@
 """The printed patch makes the change that was tried, and keeps everything else."""
 
-from __future__ import annotations
-
 import subprocess
 from copy import deepcopy
 

@@ -1,7 +1,5 @@
 """Which workloads get a test pod, how it is isolated, and which of its dependencies are made to fail."""
 
-from __future__ import annotations
-
 import json
 
 import pytest

@@ -1,7 +1,5 @@
 """The test pod stays out of the way of real replicas, resembles them, and is admitted where they are."""
 
-from __future__ import annotations
-
 import json
 
 import pytest

@@ -1,7 +1,5 @@
 """On a real control plane, the test pod is admitted by strict policies and holds up no autoscaler, rollout or drain."""
 
-from __future__ import annotations
-
 from datetime import timedelta
 from itertools import count
 

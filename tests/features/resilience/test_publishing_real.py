@@ -1,7 +1,5 @@
 """On a real control plane, publishing a summary starts no rollout, and is skipped if admission would start one."""
 
-from __future__ import annotations
-
 import json
 from contextlib import closing, contextmanager
 

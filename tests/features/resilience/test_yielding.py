@@ -1,7 +1,5 @@
 """When the test pod yields to real replicas."""
 
-from __future__ import annotations
-
 import pytest
 
 from simian_army.core.util.errors import Forbidden, Yielded

@@ -5,8 +5,6 @@ baseline runs the same experiments in virtual time on a scripted service with th
 sleep. There, computing, API requests, the kubelet and the container runtime take no time.
 """
 
-from __future__ import annotations
-
 import sys
 from collections.abc import Iterator, Sequence
 from pathlib import Path

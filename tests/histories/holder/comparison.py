@@ -3,8 +3,6 @@
 Harm that fails the undisturbed run must also fail the other one, unless the truth has a reason why it cannot.
 """
 
-from __future__ import annotations
-
 from collections.abc import Iterator
 from dataclasses import replace
 from math import inf

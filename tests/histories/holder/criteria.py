@@ -1,7 +1,5 @@
 """What must hold in every history. Each function describes the violations that it finds."""
 
-from __future__ import annotations
-
 import gc
 from collections import Counter, deque
 from collections.abc import Iterator

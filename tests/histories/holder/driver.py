@@ -1,7 +1,5 @@
 """Play a history against the real ``FaultHolder``, with the shipped time limits. This file stands in for the agent."""
 
-from __future__ import annotations
-
 from datetime import timedelta
 from functools import partial
 from math import inf

@@ -1,7 +1,5 @@
 """What happens in a history: the faults, their harm, the sources that misbehave, and what interrupts the agent."""
 
-from __future__ import annotations
-
 import random
 from dataclasses import dataclass, field, replace
 from math import inf

@@ -1,7 +1,5 @@
 """A virtual clock and an executor on which blocking code runs unchanged, one task at a time, in a repeatable order."""
 
-from __future__ import annotations
-
 import heapq
 import itertools
 import random

@@ -1,7 +1,5 @@
 """The platforms, Prometheus, the probe and the ledger, which respond as a history dictates and note who saw harm."""
 
-from __future__ import annotations
-
 import random
 from dataclasses import dataclass, field
 from datetime import timedelta

@@ -1,7 +1,5 @@
 """Show a simulated pod as an API server would: late, in merged updates, and with only the latest termination."""
 
-from __future__ import annotations
-
 from bisect import bisect_right
 from dataclasses import dataclass
 from datetime import UTC, datetime

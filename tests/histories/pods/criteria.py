@@ -1,7 +1,5 @@
 """The criteria for verdicts on generated pod histories, and the truth that they are compared with."""
 
-from __future__ import annotations
-
 from collections import Counter
 from collections.abc import Iterable, Iterator
 from dataclasses import dataclass

@@ -3,8 +3,6 @@
 The driver stands in for the cluster, and for the parts of the engine that hold a fault and poll for its recovery.
 """
 
-from __future__ import annotations
-
 from concurrent.futures import Future
 from dataclasses import dataclass, field
 from datetime import UTC, datetime, timedelta

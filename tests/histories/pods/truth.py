@@ -3,8 +3,6 @@
 All times are seconds after the injection.
 """
 
-from __future__ import annotations
-
 import random
 from dataclasses import dataclass, field, replace
 from math import inf

@@ -1,7 +1,5 @@
 """`simian judge` with `--history` and `--report`, as a pipeline runs it."""
 
-from __future__ import annotations
-
 import json
 import shlex
 from pathlib import Path

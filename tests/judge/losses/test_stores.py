@@ -1,7 +1,5 @@
 """A file and the ledger store the same bounded history, without losing entries."""
 
-from __future__ import annotations
-
 import os
 from collections.abc import Iterator
 from concurrent.futures import ThreadPoolExecutor, wait

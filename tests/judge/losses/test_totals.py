@@ -1,7 +1,5 @@
 """Small regressions accumulate from the baseline, across the releases that were not rolled back."""
 
-from __future__ import annotations
-
 import math
 from random import Random
 

@@ -7,8 +7,6 @@ succeed and 5 then fail. The outcomes are ``.`` (success), ``x`` (error), ``t`` 
 and ``?`` (could not be sent).
 """
 
-from __future__ import annotations
-
 import re
 from collections.abc import Iterator
 from dataclasses import dataclass

@@ -1,7 +1,5 @@
 """Judge a recorded history every 2 s as a run would, and summarise the result."""
 
-from __future__ import annotations
-
 from math import inf
 
 from simian_army.core.evidence.pass_criteria import PassCriteria

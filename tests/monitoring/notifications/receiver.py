@@ -1,7 +1,5 @@
 """A webhook receiver on loopback, which can respond with success, respond with an error, or hang."""
 
-from __future__ import annotations
-
 import json
 import threading
 from collections.abc import Iterator

@@ -1,7 +1,5 @@
 """The built-in notifier sends each notification once to each URL, and never reveals a URL."""
 
-from __future__ import annotations
-
 import json
 import logging
 from collections.abc import Iterator

@@ -1,7 +1,5 @@
 """Notifications are sent in the background, retried after failures and counted, without delaying the agent."""
 
-from __future__ import annotations
-
 import threading
 from collections import Counter
 from collections.abc import Callable, Iterator

@@ -1,7 +1,5 @@
 """A notification states what happened, where, and what to do next. Text from tenants stays plain text."""
 
-from __future__ import annotations
-
 import json
 import re
 from dataclasses import replace

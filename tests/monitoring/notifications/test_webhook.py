@@ -1,7 +1,5 @@
 """The webhook notifier posts the documented JSON object, and never reveals its URL."""
 
-from __future__ import annotations
-
 import re
 from pathlib import Path
 

@@ -1,7 +1,5 @@
 """Run the commands that we print, as the AWS CLI would, against the embedded AWS."""
 
-from __future__ import annotations
-
 import shlex
 from typing import Any
 

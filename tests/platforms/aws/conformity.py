@@ -1,7 +1,5 @@
 """Run the conformity rules on the embedded AWS."""
 
-from __future__ import annotations
-
 from datetime import timedelta
 from random import Random
 from typing import Any

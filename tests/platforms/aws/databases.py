@@ -1,7 +1,5 @@
 """Databases and caches on the embedded AWS that have opted in to failovers."""
 
-from __future__ import annotations
-
 from collections.abc import Mapping
 from typing import Any
 

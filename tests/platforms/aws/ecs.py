@@ -1,7 +1,5 @@
 """Create and change ECS services and tasks in the embedded AWS, as an administrator would."""
 
-from __future__ import annotations
-
 from collections.abc import Callable, Mapping
 from contextlib import AbstractContextManager
 from dataclasses import dataclass

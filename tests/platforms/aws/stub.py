@@ -1,7 +1,5 @@
 """A stub AWS server with scripted responses, for those that moto never returns."""
 
-from __future__ import annotations
-
 from collections.abc import Callable
 from contextlib import AbstractContextManager
 from urllib.parse import parse_qsl

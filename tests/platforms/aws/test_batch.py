@@ -1,7 +1,5 @@
 """Many instances are read in few requests, and in full only if their state is unexpected."""
 
-from __future__ import annotations
-
 import pytest
 
 from simian_army.core.model.entities import Fault, Target

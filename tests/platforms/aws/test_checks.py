@@ -1,7 +1,5 @@
 """`simian check` tests each required AWS permission with a dry run, and names any missing action."""
 
-from __future__ import annotations
-
 import pytest
 
 from simian_army.core.model.entities import Selector

@@ -1,7 +1,5 @@
 """The conformity monkey reports AWS resources that would not survive the loss of a zone or instance."""
 
-from __future__ import annotations
-
 from datetime import timedelta
 
 import pytest

@@ -1,7 +1,5 @@
 """Finding ECS tasks, and checking the health of their service."""
 
-from __future__ import annotations
-
 from collections import Counter
 from collections.abc import Iterator
 from datetime import timedelta

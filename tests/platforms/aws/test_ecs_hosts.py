@@ -1,7 +1,5 @@
 """An ECS host's opt-in does not cover its tasks, so faults on the host need `safety.allow_ecs_hosts`."""
 
-from __future__ import annotations
-
 import json
 from pathlib import Path
 

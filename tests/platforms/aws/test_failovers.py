@@ -1,7 +1,5 @@
 """`db-failover`: its refusals, its evidence of a failover, and the facts about databases and caches."""
 
-from __future__ import annotations
-
 from collections.abc import Iterator
 from dataclasses import replace
 from datetime import UTC, datetime, timedelta

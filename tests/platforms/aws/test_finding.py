@@ -1,7 +1,5 @@
 """Finding instances and Auto Scaling groups by selector across accounts and regions, and their facts."""
 
-from __future__ import annotations
-
 from dataclasses import replace
 from datetime import UTC
 

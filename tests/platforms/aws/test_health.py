@@ -1,7 +1,5 @@
 """The health of a group of instances: how many are in service, launching or terminating, and the minimum size."""
 
-from __future__ import annotations
-
 import pytest
 
 from simian_army.core.model.entities import Floor, Selector, Target

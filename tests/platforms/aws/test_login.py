@@ -1,7 +1,5 @@
 """The credentials that the AWS adapter uses, and its restriction to the configured accounts."""
 
-from __future__ import annotations
-
 from datetime import UTC, datetime, timedelta
 from pathlib import Path
 

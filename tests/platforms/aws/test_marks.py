@@ -1,7 +1,5 @@
 """A mark on an instance or group is a set of signed tags, written in one request and removed only by its own run."""
 
-from __future__ import annotations
-
 from collections.abc import Callable, Iterator
 from contextlib import contextmanager
 from dataclasses import replace

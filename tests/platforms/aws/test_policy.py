@@ -1,7 +1,5 @@
 """`simian iam` prints exactly the AWS permissions that a configuration needs."""
 
-from __future__ import annotations
-
 import json
 from fnmatch import fnmatchcase
 from pathlib import Path

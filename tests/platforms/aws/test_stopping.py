@@ -1,7 +1,5 @@
 """Stopping an instance: the data or address that it would lose, and the schedule that restarts it without the agent."""
 
-from __future__ import annotations
-
 import json
 import re
 from dataclasses import replace

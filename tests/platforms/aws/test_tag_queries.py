@@ -1,7 +1,5 @@
 """Label selectors match AWS tags as they would Kubernetes labels, and are filtered at the server where possible."""
 
-from __future__ import annotations
-
 import re
 
 import pytest

@@ -1,7 +1,5 @@
 """Users may spell their tags ``simian-army:``, because AWS sometimes rejects a ``/``."""
 
-from __future__ import annotations
-
 import pytest
 
 from simian_army.core.model.entities import Selector, Target

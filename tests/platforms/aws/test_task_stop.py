@@ -1,7 +1,5 @@
 """`task-stop`: its refusals, its requests, and how it observes its effect."""
 
-from __future__ import annotations
-
 from collections.abc import Iterator
 from typing import Any
 

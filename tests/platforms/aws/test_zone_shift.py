@@ -1,7 +1,5 @@
 """`zone-shift`: its refusals, its choice of zone, and how it finds and cancels its own shift."""
 
-from __future__ import annotations
-
 from collections.abc import Iterator
 from contextlib import AbstractContextManager
 from dataclasses import replace

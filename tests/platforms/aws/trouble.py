@@ -1,7 +1,5 @@
 """Make the embedded AWS deny an action, or never respond to it."""
 
-from __future__ import annotations
-
 import threading
 from collections.abc import Callable, Iterator
 from contextlib import AbstractContextManager, contextmanager

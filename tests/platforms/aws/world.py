@@ -1,7 +1,5 @@
 """An embedded AWS account that tests populate and inspect as its administrator, with an adapter connected to it."""
 
-from __future__ import annotations
-
 from collections.abc import Iterator, Mapping
 from contextlib import closing, contextmanager
 from datetime import UTC, datetime

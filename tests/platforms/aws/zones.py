@@ -1,7 +1,5 @@
 """An embedded AWS account with helpers that create resources in three zones."""
 
-from __future__ import annotations
-
 from functools import cached_property
 
 from simian_army.embedded.aws_additions.zonal_shifts import TargetHealth, ZonalShifts

@@ -1,7 +1,5 @@
 """PodDisruptionBudgets and autoscalers for tests."""
 
-from __future__ import annotations
-
 from typing import Any
 
 from tests.platforms.kubernetes.stub import Obj, meta, obj

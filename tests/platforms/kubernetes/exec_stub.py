@@ -1,7 +1,5 @@
 """The server side of `kubectl exec`, for stub servers."""
 
-from __future__ import annotations
-
 import base64
 import hashlib
 import json

@@ -1,7 +1,5 @@
 """An embedded or real API server with a namespace for each test, which is populated without using our adapter."""
 
-from __future__ import annotations
-
 import uuid
 from collections.abc import Callable
 from contextlib import closing

@@ -1,7 +1,5 @@
 """Write metadata in protobuf as an API server does."""
 
-from __future__ import annotations
-
 from collections.abc import Iterable
 from datetime import datetime
 from typing import Any

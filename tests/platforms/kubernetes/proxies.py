@@ -1,7 +1,5 @@
 """HTTP, HTTPS and SOCKS5 proxies on loopback, which tunnel every connection to one loopback port."""
 
-from __future__ import annotations
-
 import select
 import socket
 import ssl

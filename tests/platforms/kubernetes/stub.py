@@ -1,7 +1,5 @@
 """Kubernetes objects as plain JSON, a small API server that serves them, and an adapter that never really waits."""
 
-from __future__ import annotations
-
 from contextlib import closing
 from dataclasses import dataclass, field
 from typing import Any

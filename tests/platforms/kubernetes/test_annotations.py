@@ -1,7 +1,5 @@
 """Reading the annotations for halts and approvals, with their author and time."""
 
-from __future__ import annotations
-
 from collections.abc import Callable, Iterator
 from contextlib import closing
 from datetime import UTC, datetime, timedelta

@@ -1,7 +1,5 @@
 """Our manifest validation rejects only what a real API server rejects, and applies the same defaults."""
 
-from __future__ import annotations
-
 import copy
 from random import Random
 from typing import Any

@@ -1,7 +1,5 @@
 """`simian check` tests each required Kubernetes permission in the right scope, and names any missing rule."""
 
-from __future__ import annotations
-
 from collections.abc import Callable
 
 import pytest

@@ -1,7 +1,5 @@
 """The in-cluster addresses to which a fault on an external host must never connect."""
 
-from __future__ import annotations
-
 from collections.abc import Mapping, Sequence
 from typing import Any
 

@@ -1,7 +1,5 @@
 """The configured labels and annotations are added to every object that the agent or a fault creates."""
 
-from __future__ import annotations
-
 import pytest
 
 from simian_army.embedded.kube.server import KubeServer

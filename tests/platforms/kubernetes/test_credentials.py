@@ -1,7 +1,5 @@
 """A kubeconfig yields the same credentials as in the official client, and several are merged as in kubectl."""
 
-from __future__ import annotations
-
 import json
 import os
 import ssl

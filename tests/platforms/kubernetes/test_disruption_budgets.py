@@ -3,8 +3,6 @@
 tests/platforms/kubernetes/test_on_clusters.py compares this with the responses of the eviction API.
 """
 
-from __future__ import annotations
-
 import pytest
 
 from simian_army.core.model.entities import Floor, Selector, Target

@@ -1,7 +1,5 @@
 """Each eviction in a batch is sent once, and only while the fault is active and this agent is the leader."""
 
-from __future__ import annotations
-
 from contextlib import closing
 from datetime import timedelta
 

@@ -1,7 +1,5 @@
 """Credential plug-ins run as they do in kubectl, but with a time limit."""
 
-from __future__ import annotations
-
 import fcntl
 import json
 from datetime import timedelta

@@ -1,7 +1,5 @@
 """Running a command in a container, over a WebSocket whose frames start with a channel number."""
 
-from __future__ import annotations
-
 from collections.abc import Callable, Sequence
 from dataclasses import replace
 from typing import Any

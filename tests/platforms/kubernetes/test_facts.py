@@ -1,7 +1,5 @@
 """Facts about targets: their node, zone, region and disruption budgets, and the ConfigMaps and Secrets of a pod."""
 
-from __future__ import annotations
-
 from typing import Any
 
 import structlog

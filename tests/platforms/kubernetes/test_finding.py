@@ -1,7 +1,5 @@
 """Finding targets by selector: the matches, their facts, and the number of requests."""
 
-from __future__ import annotations
-
 from collections.abc import Iterable
 
 import pytest

@@ -1,7 +1,5 @@
 """A workload's health shows whether it has enough ready pods, and whether it is rolling out or scaling."""
 
-from __future__ import annotations
-
 from typing import Any
 
 import pytest

@@ -1,7 +1,5 @@
 """Lists are read to the last page, and an unreadable object does not hide the others."""
 
-from __future__ import annotations
-
 import json
 from typing import Any
 

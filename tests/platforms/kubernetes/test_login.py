@@ -1,7 +1,5 @@
 """The adapter logs in as kubectl does with the same kubeconfig, and only to the cluster in simian.yaml."""
 
-from __future__ import annotations
-
 import json
 import os
 import socket

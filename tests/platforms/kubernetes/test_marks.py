@@ -1,7 +1,5 @@
 """Marks on nodes and pods are found by label, trusted only if signed for that object, and removed only by their run."""
 
-from __future__ import annotations
-
 from dataclasses import replace
 from datetime import UTC, datetime
 

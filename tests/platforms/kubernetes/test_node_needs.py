@@ -1,7 +1,5 @@
 """Which nodes can run a workload's pods, according to the scheduler's rules."""
 
-from __future__ import annotations
-
 from collections import Counter
 from typing import Any
 

@@ -1,7 +1,5 @@
 """Kubernetes-specific behaviour, tested on both the embedded API server and a real one."""
 
-from __future__ import annotations
-
 from concurrent.futures import ThreadPoolExecutor
 from dataclasses import dataclass, replace
 from typing import Any

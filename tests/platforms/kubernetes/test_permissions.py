@@ -1,7 +1,5 @@
 """The agent, the watchdog and `simian leave` get only the permissions that their faults and namespaces need."""
 
-from __future__ import annotations
-
 from typing import Any, ClassVar
 
 import pytest

@@ -1,7 +1,5 @@
 """A real API server accepts our policy reports under Kyverno's CRD, and deletes them with their workload."""
 
-from __future__ import annotations
-
 from collections.abc import Sequence
 
 from simian_army.core.model.entities import Finding, Selector

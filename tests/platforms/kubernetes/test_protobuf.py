@@ -1,7 +1,5 @@
 """Any metadata decodes to the same values from protobuf as from JSON."""
 
-from __future__ import annotations
-
 import json
 from contextlib import suppress
 from datetime import datetime

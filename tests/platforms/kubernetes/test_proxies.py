@@ -1,7 +1,5 @@
 """All requests to a cluster go through its configured proxy, as with kubectl, and errors name the proxy."""
 
-from __future__ import annotations
-
 import json
 import socket
 import ssl

@@ -1,7 +1,5 @@
 """Which Services a workload names, and which select its pods."""
 
-from __future__ import annotations
-
 import pytest
 
 from simian_army.core.model.kubernetes.services import selecting_services

@@ -1,7 +1,5 @@
 """Listing custom resources: types that the cluster does not serve cost one request, and failed lists are named."""
 
-from __future__ import annotations
-
 import pytest
 
 from simian_army.core.util.errors import Forbidden

@@ -1,7 +1,5 @@
 """A snapshot gives the same responses as single reads, with fewer requests."""
 
-from __future__ import annotations
-
 from contextlib import closing
 
 import pytest

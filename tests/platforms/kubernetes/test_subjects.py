@@ -1,7 +1,5 @@
 """Reading the images and revision of the object that a fault tests."""
 
-from __future__ import annotations
-
 import pytest
 
 from simian_army.core.model.entities import Json

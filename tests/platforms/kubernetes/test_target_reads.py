@@ -1,7 +1,5 @@
 """Checking a target reads each object that it needs only once, and sees the latest changes."""
 
-from __future__ import annotations
-
 import gc
 import weakref
 from collections import Counter

@@ -1,7 +1,5 @@
 """Requests go through the official client unchanged, once, and within their deadline."""
 
-from __future__ import annotations
-
 import socket
 import threading
 from base64 import b64decode

@@ -1,7 +1,5 @@
 """A repeated search fetches only the changes, and lists everything again if it may have missed one."""
 
-from __future__ import annotations
-
 import json
 from itertools import count
 from typing import Any

@@ -1,7 +1,5 @@
 """Finding the Services that the API server calls, whose pods are protected from faults."""
 
-from __future__ import annotations
-
 from collections.abc import Iterator
 from contextlib import contextmanager
 from typing import Any

@@ -1,7 +1,5 @@
 """Workload facts that come from other objects: disruption budgets, limits and pod placement."""
 
-from __future__ import annotations
-
 from typing import Any
 
 import pytest

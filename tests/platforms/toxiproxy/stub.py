@@ -1,7 +1,5 @@
 """A toxiproxy adapter connected to a server, and proxies in the API's response format."""
 
-from __future__ import annotations
-
 from contextlib import closing
 from datetime import UTC, datetime
 from typing import Any

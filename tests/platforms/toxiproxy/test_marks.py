@@ -1,7 +1,5 @@
 """A toxic's name is its mark, which is signed with the fleet key for one proxy on one server."""
 
-from __future__ import annotations
-
 from dataclasses import replace
 from datetime import UTC, datetime
 

@@ -3,8 +3,6 @@
 The server accepts any value, so toxics are validated before they are sent, and read back afterwards.
 """
 
-from __future__ import annotations
-
 from dataclasses import replace
 from datetime import UTC, datetime
 from typing import Any

@@ -1,7 +1,5 @@
 """A batch of toxics is removed with one listing before and one after, and one failure does not block the rest."""
 
-from __future__ import annotations
-
 import threading
 from collections.abc import Callable
 from dataclasses import dataclass, field, replace

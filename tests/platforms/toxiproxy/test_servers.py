@@ -1,7 +1,5 @@
 """The adapter and its library with several toxiproxy servers, and with servers that are not toxiproxy."""
 
-from __future__ import annotations
-
 from collections.abc import Callable
 from dataclasses import replace
 from types import SimpleNamespace

@@ -1,7 +1,5 @@
 """What a toxiproxy does when a toxic is removed while a client has stopped reading (its issues #558 and #412)."""
 
-from __future__ import annotations
-
 from collections.abc import Iterator
 from pathlib import Path
 

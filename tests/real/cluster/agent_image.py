@@ -1,7 +1,5 @@
 """Build the agent's image from this source tree, using a cache that all checkouts share."""
 
-from __future__ import annotations
-
 import fcntl
 import hashlib
 import subprocess

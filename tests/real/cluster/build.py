@@ -1,7 +1,5 @@
 """Provide the programs that tests need. If that fails, the test is skipped, or fails in CI."""
 
-from __future__ import annotations
-
 from collections.abc import Callable
 from pathlib import Path
 

@@ -1,7 +1,5 @@
 """Install Debian packages, one process at a time."""
 
-from __future__ import annotations
-
 import fcntl
 import os
 import subprocess

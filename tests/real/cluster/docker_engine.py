@@ -1,7 +1,5 @@
 """Start the private Docker engine for a test, which is skipped, or fails in CI, if that is impossible."""
 
-from __future__ import annotations
-
 from collections.abc import Iterator
 from contextlib import contextmanager
 

@@ -1,7 +1,5 @@
 """Check that this machine can run a real node, and install the Debian packages for it."""
 
-from __future__ import annotations
-
 import os
 import shutil
 import subprocess

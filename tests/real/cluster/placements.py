@@ -3,8 +3,6 @@
 No kubelet manages these nodes, so an evicted pod holds its room for good, like one with a long grace period.
 """
 
-from __future__ import annotations
-
 from dataclasses import dataclass
 from random import Random
 

@@ -1,6 +1,6 @@
 """A test that lacks a real component is skipped on a developer's machine, and fails in CI."""
 
-from __future__ import annotations
+from __future__ import annotations  # noqa: TID251
 
 import os
 from typing import NoReturn

@@ -1,7 +1,5 @@
 """Create service accounts with the given permissions on a real cluster."""
 
-from __future__ import annotations
-
 from collections.abc import Iterator, Sequence
 from pathlib import Path
 from typing import Any

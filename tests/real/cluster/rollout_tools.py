@@ -1,7 +1,5 @@
 """Run the real Argo Rollouts and Flagger controllers on a real control plane."""
 
-from __future__ import annotations
-
 from collections.abc import Callable, Iterator, Sequence
 from contextlib import contextmanager
 from pathlib import Path

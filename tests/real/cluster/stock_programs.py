@@ -1,7 +1,5 @@
 """Install the programs that the services in tools/weaknesses run. As a script, prepare for `make weaknesses`."""
 
-from __future__ import annotations
-
 import shutil
 from collections.abc import Iterable
 from pathlib import Path

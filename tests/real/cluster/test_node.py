@@ -1,7 +1,5 @@
 """The real node runs pods and serves their traffic, has no outside network access, and cleans up after itself."""
 
-from __future__ import annotations
-
 import os
 import signal
 import subprocess

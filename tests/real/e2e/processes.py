@@ -1,7 +1,5 @@
 """Find the processes that are running in a directory."""
 
-from __future__ import annotations
-
 import os
 import signal
 from collections.abc import Iterator

@@ -1,7 +1,5 @@
 """Start `simian sandbox`, and run the commands that it prints as if in a second terminal."""
 
-from __future__ import annotations
-
 import os
 import re
 import signal

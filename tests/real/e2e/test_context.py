@@ -3,8 +3,6 @@
 Without a context, the test runs on our own real node. It never uses kubectl's current context.
 """
 
-from __future__ import annotations
-
 import json
 import os
 import subprocess

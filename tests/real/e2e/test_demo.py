@@ -1,7 +1,5 @@
 """The first commands that a new user runs: the demo, ``init`` and ``--help``."""
 
-from __future__ import annotations
-
 import os
 import re
 import shlex

@@ -1,7 +1,5 @@
 """The verdict includes the status that a real kubelet reports for evicted and crashed pods."""
 
-from __future__ import annotations
-
 from datetime import timedelta
 
 import pytest

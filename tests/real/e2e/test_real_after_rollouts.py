@@ -1,7 +1,5 @@
 """With a real API server and controllers, a monkey runs once after each completed rollout."""
 
-from __future__ import annotations
-
 from collections.abc import Iterator
 from pathlib import Path
 

@@ -1,7 +1,5 @@
 """The agent on a real kube-apiserver, whose audit log verifies what the agent did."""
 
-from __future__ import annotations
-
 import base64
 import os
 import subprocess

@@ -1,7 +1,5 @@
 """The Events that on-call engineers see with kubectl during a fault, and the stop command in them."""
 
-from __future__ import annotations
-
 import os
 import re
 import subprocess

@@ -1,7 +1,5 @@
 """Faults that need running containers, on a real node. tests/helm/test_install_node.py has the others."""
 
-from __future__ import annotations
-
 from collections.abc import Callable, Iterator
 from contextlib import contextmanager
 from pathlib import Path

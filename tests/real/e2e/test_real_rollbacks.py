@@ -1,7 +1,5 @@
 """With a real API server and controllers, a failed rollout is rolled back once, and nothing else is changed."""
 
-from __future__ import annotations
-
 import json
 from collections.abc import Iterator
 from contextlib import contextmanager

@@ -5,8 +5,6 @@ second step, one without data, and one whose Prometheus hangs. Prometheus is rea
 manual and the objects from examples/, with seconds in place of minutes.
 """
 
-from __future__ import annotations
-
 import re
 from collections.abc import Iterator
 from contextlib import ExitStack

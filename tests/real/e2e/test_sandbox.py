@@ -1,7 +1,5 @@
 """Using `simian sandbox` through the console, `simian` and kubectl."""
 
-from __future__ import annotations
-
 import re
 import subprocess
 from collections.abc import Iterator

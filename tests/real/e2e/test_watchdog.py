@@ -1,7 +1,5 @@
 """A held fault is reverted on time even if processes are killed or suspended. tests/crash covers every step."""
 
-from __future__ import annotations
-
 import os
 import signal
 from collections.abc import Iterator

@@ -4,8 +4,6 @@ The upgrade comes first, so that one agent process is measured for the whole tim
 was missed. The schedules repeat their overlaps every 30 minutes, so a shorter run may miss some.
 """
 
-from __future__ import annotations
-
 import argparse
 import os
 import shutil

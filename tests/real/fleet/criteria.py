@@ -1,7 +1,5 @@
 """The pass criteria for `make fleet`. Never change a criterion to fit a measurement."""
 
-from __future__ import annotations
-
 from collections import Counter
 from collections.abc import Iterator, Sequence
 from statistics import median

@@ -1,7 +1,5 @@
 """The services of `make fleet`, and the monkeys that run against them."""
 
-from __future__ import annotations
-
 from dataclasses import replace
 
 from tests.real.cluster import agent_image

@@ -1,7 +1,5 @@
 """The criteria for `make fleet` detect the failures that they are meant to rule out, and can be met."""
 
-from __future__ import annotations
-
 import pytest
 
 from simian_army.core.events.event import AuditEvent, Phase

@@ -1,7 +1,5 @@
 """Deploy the services of `make fleet`, and observe what the release does to them."""
 
-from __future__ import annotations
-
 from collections.abc import Iterator
 from contextlib import ExitStack, contextmanager, suppress
 from dataclasses import dataclass

@@ -10,7 +10,7 @@ A failed request prints ``-`` and the error instead of a response.
 Uses only the standard library, because it runs in the agent's image.
 """
 
-from __future__ import annotations
+from __future__ import annotations  # noqa: TID251
 
 import asyncio
 import signal

@@ -1,7 +1,5 @@
 """Cluster DNS for a real node, which also resolves a host outside the cluster."""
 
-from __future__ import annotations
-
 from tools.cluster import access, build
 from tools.cluster.node import PORT, Node
 from tools.cluster.node_init import ADDRESS

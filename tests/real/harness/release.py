@@ -1,7 +1,5 @@
 """Install the chart on a real node, run commands in its agent, and read its ledger."""
 
-from __future__ import annotations
-
 import json
 import os
 import re

@@ -1,7 +1,5 @@
 """Print a benchmark's progress and criteria, and store them with its raw data."""
 
-from __future__ import annotations
-
 import argparse
 import sys
 from collections.abc import Collection, Iterable

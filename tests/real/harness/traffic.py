@@ -1,7 +1,5 @@
 """Record what a Service's users experience, independently of the agent's own measurements."""
 
-from __future__ import annotations
-
 import shutil
 from collections.abc import Iterator, Sequence
 from contextlib import AbstractContextManager, contextmanager

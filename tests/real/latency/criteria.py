@@ -4,8 +4,6 @@ Response times and errors come from the benchmark's own requests. Only the start
 ledger.
 """
 
-from __future__ import annotations
-
 from collections.abc import Iterator, Sequence
 from dataclasses import dataclass
 from math import nan

@@ -6,7 +6,7 @@ It calls the Services round-robin, and returns a fallback after PATIENCE seconds
 responses per Service. Uses only the standard library, because it runs in the agent's image.
 """
 
-from __future__ import annotations
+from __future__ import annotations  # noqa: TID251
 
 import asyncio
 import sys

@@ -1,7 +1,5 @@
 """Applications that depend on the ``search`` Service, their clients, and a real Prometheus and Alertmanager."""
 
-from __future__ import annotations
-
 import json
 from collections.abc import Callable, Sequence
 from concurrent.futures import ThreadPoolExecutor

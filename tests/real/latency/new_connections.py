@@ -1,7 +1,5 @@
 """Delay half of the new connections to a Service on two real nodes, and measure how soon the delay starts and ends."""
 
-from __future__ import annotations
-
 from collections import defaultdict
 from collections.abc import Sequence
 from pathlib import Path

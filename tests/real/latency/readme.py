@@ -1,7 +1,5 @@
 """An example of the three monkeys as a user would set them up, which `make latency` follows."""
 
-from __future__ import annotations
-
 import yaml
 
 from tools.cluster.api import Obj

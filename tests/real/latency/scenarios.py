@@ -1,7 +1,5 @@
 """The callers in `make latency`, and the faults that they are exposed to."""
 
-from __future__ import annotations
-
 from collections.abc import Mapping
 from dataclasses import dataclass, replace
 from pathlib import Path

@@ -1,7 +1,5 @@
 """A controller that restores a Service's selector with server-side apply, as a GitOps tool's self-heal does."""
 
-from __future__ import annotations
-
 import threading
 from collections.abc import Iterator
 from concurrent.futures import ThreadPoolExecutor

@@ -5,7 +5,7 @@ running for a few seconds after SIGTERM, so that no client is cut off while kube
 Uses only the standard library, because it runs in the agent's image.
 """
 
-from __future__ import annotations
+from __future__ import annotations  # noqa: TID251
 
 import asyncio
 import os

@@ -1,7 +1,5 @@
 """Latency injection also works with kube-proxy in nftables mode. All other tests here use iptables mode."""
 
-from __future__ import annotations
-
 from pathlib import Path
 
 import pytest

@@ -1,7 +1,5 @@
 """Test whether an application tolerates a slow dependency, as monitored by a real Prometheus and Alertmanager."""
 
-from __future__ import annotations
-
 from pathlib import Path
 
 import pytest

@@ -1,7 +1,5 @@
 """Each criterion for `make latency` can fail."""
 
-from __future__ import annotations
-
 from dataclasses import replace
 
 import pytest

@@ -1,7 +1,5 @@
 """Inject latency into a host outside the cluster. Its clients resolve it through CoreDNS, and no request fails."""
 
-from __future__ import annotations
-
 from collections.abc import Iterator
 from pathlib import Path
 from statistics import median

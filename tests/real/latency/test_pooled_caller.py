@@ -1,7 +1,5 @@
 """With ``restart_callers``, latency reaches a caller that keeps its connections. `make latency` measures more callers."""
 
-from __future__ import annotations
-
 from dataclasses import replace
 from pathlib import Path
 

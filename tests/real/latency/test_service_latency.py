@@ -1,7 +1,5 @@
 """What clients see while ``service-latency`` slows a Service down, on two real nodes."""
 
-from __future__ import annotations
-
 import re
 import shlex
 

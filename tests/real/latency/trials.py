@@ -1,7 +1,5 @@
 """Deploy the scenarios of `make latency`, and run each with the chart's agent while its callers get steady traffic."""
 
-from __future__ import annotations
-
 from collections.abc import Iterator, Sequence
 from concurrent.futures import ThreadPoolExecutor
 from contextlib import ExitStack, contextmanager

@@ -1,7 +1,5 @@
 """A shop on two real nodes, clients that send it requests continuously, and a fleet that slows it down."""
 
-from __future__ import annotations
-
 import json
 import os
 import signal

@@ -3,8 +3,6 @@
 Exit code 1 means that a criterion was missed.
 """
 
-from __future__ import annotations
-
 import os
 import sys
 import traceback

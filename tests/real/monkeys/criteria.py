@@ -1,7 +1,5 @@
 """Compare what Simian Army reported with what was expected, and with what users experienced."""
 
-from __future__ import annotations
-
 from collections.abc import Collection, Iterator, Mapping, Sequence
 from dataclasses import dataclass, field, replace
 

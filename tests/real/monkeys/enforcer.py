@@ -4,8 +4,6 @@ It isolates each pod that a policy selects. Like Calico and Antrea, it accepts e
 probes. Its rules exist only in the nodes' network namespace.
 """
 
-from __future__ import annotations
-
 import threading
 from collections.abc import Iterator
 from concurrent.futures import ThreadPoolExecutor

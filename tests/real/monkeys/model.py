@@ -1,7 +1,5 @@
 """How a scenario of `make monkeys` describes its workloads, its faults and their expected results."""
 
-from __future__ import annotations
-
 from collections.abc import Callable, Collection, Iterator, Mapping, Sequence
 from contextlib import AbstractContextManager
 from dataclasses import dataclass, field

@@ -3,8 +3,6 @@
 Both run in the nodes' network, outside any pod, so no fault affects them.
 """
 
-from __future__ import annotations
-
 import json
 import shutil
 from collections.abc import Iterator

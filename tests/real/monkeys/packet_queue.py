@@ -7,8 +7,6 @@ Never ship this. If the injector freezes, its queue keeps the packets, and conne
 expired. netem releases them without our help.
 """
 
-from __future__ import annotations
-
 import select
 import socket
 import struct

@@ -1,7 +1,5 @@
 """A slice of `make monkeys`, with scenarios whose results do not depend on response times."""
 
-from __future__ import annotations
-
 from concurrent.futures import ThreadPoolExecutor
 from pathlib import Path
 

@@ -1,7 +1,5 @@
 """Deploy the scenarios of `make monkeys`, and run their cases with the chart's agent while users send requests."""
 
-from __future__ import annotations
-
 import json
 import shlex
 from collections import defaultdict

@@ -1,7 +1,5 @@
 """The software that several scenarios run, and what an operator does to it."""
 
-from __future__ import annotations
-
 from collections.abc import Iterator
 from contextlib import contextmanager
 from dataclasses import replace

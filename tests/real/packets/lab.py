@@ -4,8 +4,6 @@ This must run in network, mount and PID namespaces of its own. Each pod is a fur
 listen on every address of the outer one. A server goes silent by losing its address, which involves no packet filter.
 """
 
-from __future__ import annotations
-
 import json
 import os
 import signal

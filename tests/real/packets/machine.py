@@ -1,7 +1,5 @@
 """Boot Debian's kernel under QEMU, without a network device, and with read-only shares of /usr and the agent's image."""
 
-from __future__ import annotations
-
 import io
 import json
 import re

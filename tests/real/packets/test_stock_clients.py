@@ -1,7 +1,5 @@
 """Stock clients cannot tell the real injector from a server that has gone silent. `pytest -s` prints what they saw."""
 
-from __future__ import annotations
-
 import json
 import shutil
 import subprocess

@@ -1,7 +1,5 @@
 """A held fault for the tests of records and of the watchdog."""
 
-from __future__ import annotations
-
 from datetime import UTC, datetime, timedelta
 
 from simian_army.core.events.event import HeldFault, Run

@@ -1,7 +1,5 @@
 """A held fault's record round-trips unchanged, and is accepted only if this fleet wrote it."""
 
-from __future__ import annotations
-
 import pytest
 
 from simian_army.recovery.watchdog.record import Record, from_text, to_text

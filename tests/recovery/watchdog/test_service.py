@@ -1,7 +1,5 @@
 """The watchdog promptly reverts the faults that its agent fails to revert, and no others."""
 
-from __future__ import annotations
-
 from collections.abc import Sequence
 from datetime import timedelta
 from pathlib import Path

@@ -1,7 +1,5 @@
 """Storing the records of held faults in files, or in Secrets on the embedded and real API servers."""
 
-from __future__ import annotations
-
 import os
 import stat
 from collections.abc import Callable, Iterator

@@ -1,7 +1,5 @@
 """An agent holds a fault only if a live watchdog has acknowledged it."""
 
-from __future__ import annotations
-
 import threading
 from collections.abc import Iterator
 from pathlib import Path

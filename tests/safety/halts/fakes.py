@@ -1,7 +1,5 @@
 """A fake halt source, which can fail or hang."""
 
-from __future__ import annotations
-
 import threading
 from collections.abc import Collection, Mapping
 from dataclasses import dataclass, field

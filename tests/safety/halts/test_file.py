@@ -1,7 +1,5 @@
 """The fleet is halted while the halt file exists, regardless of its contents."""
 
-from __future__ import annotations
-
 import getpass
 import os
 from datetime import UTC, datetime

@@ -1,7 +1,5 @@
 """The fleet is halted if any source reports a halt, or cannot be read."""
 
-from __future__ import annotations
-
 import threading
 
 import pytest

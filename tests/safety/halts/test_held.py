@@ -1,7 +1,5 @@
 """A halt from any source reverts held faults, as does a source that is unreadable for 30 seconds."""
 
-from __future__ import annotations
-
 from simian_army.core.model.reasons import Code
 from simian_army.core.util.values import replace
 from simian_army.engine.early_end import MAX_HALT_UNKNOWN

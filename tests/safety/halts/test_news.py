@@ -1,7 +1,5 @@
 """The start and end of a halt that is set outside the ledger are each recorded once."""
 
-from __future__ import annotations
-
 from collections.abc import Iterator
 from pathlib import Path
 

@@ -1,7 +1,5 @@
 """Failing to write the halt file is reported as an error."""
 
-from __future__ import annotations
-
 import pytest
 
 from simian_army.safety.halts.file import FileSource

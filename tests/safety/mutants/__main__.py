@@ -3,8 +3,6 @@
 ``make mutants MODULES="simian_army.safety.halt simian_army.safety.recovery"`` limits the run to those modules.
 """
 
-from __future__ import annotations
-
 import hashlib
 import json
 import os

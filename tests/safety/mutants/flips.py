@@ -1,7 +1,5 @@
 """Find the comparisons in a module, and invert each one."""
 
-from __future__ import annotations
-
 import ast
 from collections import Counter
 from collections.abc import Callable, Iterator

@@ -1,7 +1,5 @@
 """Run the tests against each mutant, in a separate process in which only the mutated module is replaced."""
 
-from __future__ import annotations
-
 import ast
 import gc
 import os

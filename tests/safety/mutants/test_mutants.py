@@ -1,7 +1,5 @@
 """`make mutants` inverts the right comparisons, detects failing tests, and needs an explanation for each survivor."""
 
-from __future__ import annotations
-
 from pathlib import Path
 
 import pytest

@@ -1,7 +1,5 @@
 """The reference implementation of the ``blackout`` guard."""
 
-from __future__ import annotations
-
 from collections.abc import Callable, Mapping, Sequence
 from datetime import date, datetime, time, timedelta
 from functools import lru_cache

@@ -1,7 +1,5 @@
 """The reference implementation of the ``budget`` guard."""
 
-from __future__ import annotations
-
 import math
 from collections.abc import Mapping, Sequence
 from datetime import date, datetime, time, timedelta

@@ -1,7 +1,5 @@
 """The inputs to a guard's verdict, and the documented behaviour of faults, patterns and locations."""
 
-from __future__ import annotations
-
 import re
 from collections.abc import Iterable, Iterator, Mapping, Sequence
 from dataclasses import dataclass, field

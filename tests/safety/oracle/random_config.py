@@ -1,7 +1,5 @@
 """Generate realistic random configurations."""
 
-from __future__ import annotations
-
 from collections.abc import Callable
 from datetime import UTC, datetime, timedelta
 from random import Random

@@ -3,8 +3,6 @@
 A scene begins as a ``Draft`` that every guard allows. Variations then change the inputs of one or more guards.
 """
 
-from __future__ import annotations
-
 from collections.abc import Callable, Iterator, Mapping, Sequence
 from dataclasses import dataclass, field, replace
 from datetime import UTC, datetime, timedelta

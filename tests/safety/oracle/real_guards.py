@@ -1,7 +1,5 @@
 """Build the real guards from a configuration, as ``simian run`` does, with fake external systems."""
 
-from __future__ import annotations
-
 import json
 import os
 from collections.abc import Collection, Mapping, Sequence

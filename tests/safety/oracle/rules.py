@@ -3,8 +3,6 @@
 Cases that were unspecified have been added to the documentation. The budget and blackouts have their own files.
 """
 
-from __future__ import annotations
-
 import hashlib
 import math
 import re

@@ -3,8 +3,6 @@
 ``rules.py`` has the expected verdicts, which were written without looking at the guards' code.
 """
 
-from __future__ import annotations
-
 import os
 import re
 from collections import Counter

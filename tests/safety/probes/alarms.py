@@ -1,7 +1,5 @@
 """Create CloudWatch alarms in the emulator."""
 
-from __future__ import annotations
-
 from tests.platforms.aws.world import World
 
 EU = "eu-west-1"

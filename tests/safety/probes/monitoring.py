@@ -1,7 +1,5 @@
 """Start a real Prometheus or Alertmanager, from their Debian packages."""
 
-from __future__ import annotations
-
 import os
 import shutil
 from collections.abc import Iterator

@@ -1,7 +1,5 @@
 """Run a probe against a test server."""
 
-from __future__ import annotations
-
 from simian_army.core.model.entities import Json, Target
 from simian_army.core.util.clock import Clock, SystemClock
 from simian_army.platforms.probe_server import Credentials, ProbeServer

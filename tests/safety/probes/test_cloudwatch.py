@@ -1,7 +1,5 @@
 """CloudWatch alarms are found by name or prefix in all configured regions, and one in ALARM is unhealthy."""
 
-from __future__ import annotations
-
 import re
 from collections.abc import Iterator
 from datetime import timedelta

@@ -1,7 +1,5 @@
 """A target is healthy while its node is ready and not under pressure."""
 
-from __future__ import annotations
-
 from collections.abc import Mapping
 from dataclasses import dataclass
 

@@ -1,7 +1,5 @@
 """Probe authentication with headers, AWS signatures and secrets that are rotated at run time."""
 
-from __future__ import annotations
-
 import hashlib
 import hmac
 from pathlib import Path

@@ -1,7 +1,5 @@
 """An unhealthy probe denies new faults and reverts held ones, and never delays a revert."""
 
-from __future__ import annotations
-
 import threading
 from collections.abc import Iterator
 from dataclasses import dataclass, field

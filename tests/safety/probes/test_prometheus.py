@@ -1,7 +1,5 @@
 """Prometheus is healthy only with one current, finite value within the limits, and Alertmanager with no alerts."""
 
-from __future__ import annotations
-
 import json
 from datetime import timedelta
 from typing import Any

@@ -1,7 +1,5 @@
 """A target's values are escaped in queries, so they cannot change a query's meaning."""
 
-from __future__ import annotations
-
 import re
 
 import pytest

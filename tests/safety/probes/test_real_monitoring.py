@@ -1,7 +1,5 @@
 """A real Prometheus and a real Alertmanager accept the queries and matchers for any target name."""
 
-from __future__ import annotations
-
 import json
 import urllib.request
 from collections.abc import Iterator

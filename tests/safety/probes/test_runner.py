@@ -1,7 +1,5 @@
 """Callers that need the same probe share one request, and never wait long for an unresponsive server."""
 
-from __future__ import annotations
-
 import threading
 from collections.abc import Callable
 from concurrent.futures import ThreadPoolExecutor

@@ -1,7 +1,5 @@
 """An HTTP probe is healthy only after a complete, small and timely response from the configured host."""
 
-from __future__ import annotations
-
 import resource
 import socket
 import ssl

@@ -1,7 +1,5 @@
 """Sample iCalendar files, in the format that calendar applications export."""
 
-from __future__ import annotations
-
 
 def ics(*events: str, head: str = "") -> bytes:
     """A calendar of events, each given as its lines."""

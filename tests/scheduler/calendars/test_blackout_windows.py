@@ -3,8 +3,6 @@
 tests/safety/oracle checks which times a blackout covers.
 """
 
-from __future__ import annotations
-
 from datetime import datetime, time, timedelta
 from zoneinfo import ZoneInfo
 

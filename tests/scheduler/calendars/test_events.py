@@ -1,7 +1,5 @@
 """iCalendar events are interpreted as in calendar applications, and ambiguous files are rejected."""
 
-from __future__ import annotations
-
 from concurrent.futures import ThreadPoolExecutor
 from datetime import UTC, datetime, timedelta
 from itertools import pairwise

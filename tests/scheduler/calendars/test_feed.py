@@ -1,7 +1,5 @@
 """Calendar feeds are refreshed on time. A cached copy is used until it is stale, after which faults are denied."""
 
-from __future__ import annotations
-
 import threading
 from collections.abc import Callable
 from dataclasses import dataclass

@@ -1,7 +1,5 @@
 """Public holidays are looked up by country code, and a year without holiday data is an error."""
 
-from __future__ import annotations
-
 from datetime import date
 
 import holidays

@@ -1,7 +1,5 @@
 """The forwarder of a proxy pod, in a thread of this process."""
 
-from __future__ import annotations
-
 import asyncio
 import threading
 from collections.abc import Iterator, Sequence

@@ -1,7 +1,5 @@
 """An in-process proxy pod: an embedded toxiproxy, a backend, and substitutes for the Linux and Kubernetes files."""
 
-from __future__ import annotations
-
 import json
 from collections.abc import Iterator
 from contextlib import closing, contextmanager

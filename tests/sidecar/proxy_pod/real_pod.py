@@ -1,7 +1,5 @@
 """A proxy pod's processes in their own Linux namespaces, with the real toxiproxy and a web server."""
 
-from __future__ import annotations
-
 import sys
 from datetime import timedelta
 from typing import Any

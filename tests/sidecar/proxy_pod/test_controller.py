@@ -1,7 +1,5 @@
 """A proxy pod delays connections until the fault ends, even if any of its components restarts."""
 
-from __future__ import annotations
-
 from collections.abc import Iterator
 from datetime import timedelta
 from pathlib import Path

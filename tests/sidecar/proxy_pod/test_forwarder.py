@@ -1,7 +1,5 @@
 """The forwarder between toxiproxy and a Service or external host, tested with servers on loopback."""
 
-from __future__ import annotations
-
 import asyncio
 import os
 import socket

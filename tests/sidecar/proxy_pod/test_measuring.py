@@ -1,7 +1,5 @@
 """The measurements that the controller reports."""
 
-from __future__ import annotations
-
 from pathlib import Path
 
 import pytest

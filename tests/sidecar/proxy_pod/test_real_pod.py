@@ -1,7 +1,5 @@
 """Traffic through the real toxiproxy returns to normal after a fault, despite killed processes and stalled clients."""
 
-from __future__ import annotations
-
 from collections.abc import Iterator
 from concurrent.futures import ThreadPoolExecutor
 from contextlib import closing

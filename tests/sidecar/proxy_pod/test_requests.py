@@ -1,7 +1,5 @@
 """The requests that a controller sends to measure a Service or host, tested with servers on loopback."""
 
-from __future__ import annotations
-
 import socket
 from http.client import IncompleteRead
 from urllib.parse import urlsplit

@@ -1,7 +1,5 @@
 """With ``schedule: {after: rollout}``, a monkey runs once a workload's new revision is stable."""
 
-from __future__ import annotations
-
 from collections.abc import Callable, Iterator
 from contextlib import contextmanager
 from datetime import timedelta

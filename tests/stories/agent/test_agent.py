@@ -1,7 +1,5 @@
 """The agent runs monkeys on schedule, responds to commands, and cleans up when it stops."""
 
-from __future__ import annotations
-
 import threading
 from contextlib import nullcontext
 from dataclasses import replace

@@ -1,7 +1,5 @@
 """Owners are notified before a run and can skip that day, and no unannounced workload is selected instead."""
 
-from __future__ import annotations
-
 from collections.abc import Iterator
 from datetime import timedelta
 from operator import itemgetter

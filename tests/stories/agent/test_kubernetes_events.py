@@ -1,7 +1,5 @@
 """With kubectl, an on-call engineer can see that a fault is a test, who is running it, and how to stop it."""
 
-from __future__ import annotations
-
 import shlex
 import threading
 from collections.abc import Callable

@@ -1,7 +1,5 @@
 """``simian check`` rejects the same invalid notification settings as ``simian run``, and can send a test message."""
 
-from __future__ import annotations
-
 import socket
 
 import pytest

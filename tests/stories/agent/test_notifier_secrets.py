@@ -1,7 +1,5 @@
 """Commands that only read send no notifications, so they work without the notifiers' secrets."""
 
-from __future__ import annotations
-
 import pytest
 
 from tests.stories.shop import EVICT_PODS

@@ -1,7 +1,5 @@
 """``simian plan`` predicts exactly the targets that the upcoming runs select."""
 
-from __future__ import annotations
-
 import json
 import re
 from datetime import datetime, timedelta

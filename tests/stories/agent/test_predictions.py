@@ -1,7 +1,5 @@
 """``plan``, ``why`` and ``status`` agree with what the agent then does, for every kind of monkey."""
 
-from __future__ import annotations
-
 import json
 from datetime import timedelta
 

@@ -1,7 +1,5 @@
 """The fleet needs none of its features. These stories run real processes that cannot import them."""
 
-from __future__ import annotations
-
 import subprocess
 import sys
 from collections.abc import Iterator

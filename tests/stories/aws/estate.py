@@ -1,7 +1,5 @@
 """Groups and services behind a load balancer in the embedded AWS, and a fleet for them in the current folder."""
 
-from __future__ import annotations
-
 from collections.abc import Callable
 from contextlib import AbstractContextManager
 from dataclasses import dataclass

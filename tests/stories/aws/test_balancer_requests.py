@@ -1,7 +1,5 @@
 """A termination is judged by the requests that the load balancer counted."""
 
-from __future__ import annotations
-
 import json
 from collections import Counter
 from dataclasses import dataclass, field

@@ -1,7 +1,5 @@
 """Faults on a group that is being released or shifted, is weighted, cannot be read, or could not replace an instance."""
 
-from __future__ import annotations
-
 from contextlib import AbstractContextManager
 
 import pytest

@@ -1,7 +1,5 @@
 """Tasks that crash after one was stopped, and replacements that do not start."""
 
-from __future__ import annotations
-
 from datetime import timedelta
 from typing import Any
 

@@ -1,7 +1,5 @@
 """The pods that use a database are watched during its failover."""
 
-from __future__ import annotations
-
 from datetime import timedelta
 from typing import Any
 

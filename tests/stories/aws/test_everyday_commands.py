@@ -1,7 +1,5 @@
 """The everyday commands know AWS workloads, even those that no monkey selects."""
 
-from __future__ import annotations
-
 import json
 from pathlib import Path
 

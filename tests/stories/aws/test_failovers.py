@@ -1,7 +1,5 @@
 """A failover needs an explicit opt-in, happens once, and gets the right result despite AWS or agent failures."""
 
-from __future__ import annotations
-
 from collections.abc import Iterator
 from datetime import timedelta
 from pathlib import Path

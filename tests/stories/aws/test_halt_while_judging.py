@@ -1,7 +1,5 @@
 """A halt arrives while a fault's evidence is being read. All time limits are the shipped ones."""
 
-from __future__ import annotations
-
 import json
 import threading
 from pathlib import Path

@@ -1,7 +1,5 @@
 """An instance that is a node of the fleet's cluster gets no fault, even if it has no cluster tag."""
 
-from __future__ import annotations
-
 import pytest
 
 from simian_army.core.model.entities import Selector, Target

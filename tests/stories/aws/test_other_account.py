@@ -1,7 +1,5 @@
 """If the configuration points to another AWS account or toxiproxy server after a crash, the fault stays open."""
 
-from __future__ import annotations
-
 import re
 from contextlib import closing
 from pathlib import Path

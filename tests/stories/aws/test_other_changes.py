@@ -1,7 +1,5 @@
 """Each way to lose a member, crossed with what else happens in a busy account while the group recovers."""
 
-from __future__ import annotations
-
 from collections.abc import Iterator
 from contextlib import contextmanager
 

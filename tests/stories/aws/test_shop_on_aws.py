@@ -1,7 +1,5 @@
 """A shop in three zones: a load balancer, a group of six instances and a database, all called `shop`."""
 
-from __future__ import annotations
-
 import os
 import signal
 from collections.abc import Iterator

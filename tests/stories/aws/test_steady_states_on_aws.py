@@ -1,7 +1,5 @@
 """A steady state and a judge can read their metrics from CloudWatch, even for faults on Kubernetes."""
 
-from __future__ import annotations
-
 from collections.abc import Iterator
 from datetime import timedelta
 

@@ -1,7 +1,5 @@
 """Stopping a task in an ECS shop, from the opt-in to the result, and `simian conform` for its services."""
 
-from __future__ import annotations
-
 import json
 from collections.abc import Iterator
 from pathlib import Path

@@ -1,7 +1,5 @@
 """Terminating an instance behind a load balancer, gracefully or abruptly."""
 
-from __future__ import annotations
-
 from contextlib import AbstractContextManager
 
 import pytest

@@ -1,7 +1,5 @@
 """A zonal shift of a shop behind a load balancer, with the default guards."""
 
-from __future__ import annotations
-
 from collections.abc import Iterator
 from contextlib import contextmanager
 from pathlib import Path

@@ -1,7 +1,5 @@
 """A dry run changes nothing and uses the given configuration, even while a live agent uses another."""
 
-from __future__ import annotations
-
 import pytest
 
 from simian_army.cli.once import once

@@ -1,7 +1,5 @@
 """A fault goes through its steps: select, check, record, inject, observe, hold, revert."""
 
-from __future__ import annotations
-
 from typing import Any
 
 import pytest

@@ -1,7 +1,5 @@
 """A held fault ends at its deadline, or earlier if a condition for it no longer holds."""
 
-from __future__ import annotations
-
 from datetime import datetime, timedelta
 
 import pytest

@@ -1,7 +1,5 @@
 """Node faults need the opt-in of every pod on the node, and restore the node's original state."""
 
-from __future__ import annotations
-
 from collections.abc import Iterator
 from pathlib import Path
 from typing import Any, NoReturn

@@ -1,7 +1,5 @@
 """Faults on workloads, Secrets and pods need the opt-in of everything that uses the object, and leave no trace."""
 
-from __future__ import annotations
-
 import base64
 import json
 import sqlite3

@@ -1,7 +1,5 @@
 """``simian once`` injects immediately, under the same guards as the agent, and reverts its held faults on exit."""
 
-from __future__ import annotations
-
 import json
 import os
 import re

@@ -1,7 +1,5 @@
 """A monkey selects the targets that match its configuration, and chooses a suitable fault for each."""
 
-from __future__ import annotations
-
 from datetime import timedelta
 
 import pytest

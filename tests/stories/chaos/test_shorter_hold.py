@@ -1,7 +1,5 @@
 """``simian once --hold`` shortens a monkey's faults, and never extends them."""
 
-from __future__ import annotations
-
 from datetime import timedelta
 
 import pytest

@@ -1,7 +1,5 @@
 """A fault's warnings are shown in advance by every relevant command, and recorded in the ledger."""
 
-from __future__ import annotations
-
 import json
 import re
 

@@ -1,7 +1,5 @@
 """The official Kubernetes client is slow to import, so only commands that reach a cluster load it, and early."""
 
-from __future__ import annotations
-
 import json
 import os
 import subprocess

@@ -1,7 +1,5 @@
 """The remaining commands print output that can be used directly, and explain errors in one line."""
 
-from __future__ import annotations
-
 import json
 import re
 import subprocess

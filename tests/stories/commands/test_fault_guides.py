@@ -1,7 +1,5 @@
 """The commands in the guides to single faults are accepted, and the labels that the guides set allow those faults."""
 
-from __future__ import annotations
-
 from pathlib import Path
 
 import pytest

@@ -1,7 +1,5 @@
 """The one-page guides work as written, on embedded clusters."""
 
-from __future__ import annotations
-
 import json
 import threading
 from collections import Counter

@@ -1,7 +1,5 @@
 """``simian init --context`` or ``--aws-region`` writes a configuration that needs no editing."""
 
-from __future__ import annotations
-
 import re
 import shlex
 from itertools import islice, product

@@ -1,7 +1,5 @@
 """A failing plug-in denies new faults under its own name, and never blocks a revert."""
 
-from __future__ import annotations
-
 from collections.abc import Callable, Iterator
 from importlib.metadata import EntryPoint, EntryPoints, entry_points
 

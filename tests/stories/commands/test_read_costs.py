@@ -1,7 +1,5 @@
 """What a command reads depends on its question, and an injection's guards always read the current state."""
 
-from __future__ import annotations
-
 import pytest
 
 from simian_army.app.callers import pod_source

@@ -1,7 +1,5 @@
 """`leashed` and `undertaker` are refused with their successors' names, but never prevent a halt or a revert."""
 
-from __future__ import annotations
-
 import pytest
 
 from tests.stories.shop import CORDON_NODES, Shop, run_monkey

@@ -1,7 +1,5 @@
 """Commands for several fleets handle each one in parallel; other commands reject a repeated ``-c``."""
 
-from __future__ import annotations
-
 import json
 import threading
 

@@ -1,7 +1,5 @@
 """``simian status`` shows the fleet's actual state with any configuration file, and names its sources."""
 
-from __future__ import annotations
-
 import json
 import re
 from datetime import UTC, datetime

@@ -1,7 +1,5 @@
 """``simian conform`` shows what would not survive a fault, in the cluster or in manifests, and how to fix it."""
 
-from __future__ import annotations
-
 import json
 import re
 import sys

@@ -1,7 +1,5 @@
 """The conformity guard honours a monkey's exemptions on AWS, for the resources that the monkey selects."""
 
-from __future__ import annotations
-
 import pytest
 
 from simian_army.embedded.aws import CloudServer

@@ -1,7 +1,5 @@
 """A conformity run checks a live cluster, and its reports and the console list the findings with their fixes."""
 
-from __future__ import annotations
-
 import json
 import shlex
 

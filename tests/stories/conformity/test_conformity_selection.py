@@ -1,7 +1,5 @@
 """A conformity monkey checks, and exempts, only the workloads that match its whole ``select`` section."""
 
-from __future__ import annotations
-
 import json
 
 import pytest

@@ -1,7 +1,5 @@
 """``simian conform -f`` judges files as if they were applied to a cluster: with defaults, autoscalers and controllers."""
 
-from __future__ import annotations
-
 import json
 from collections.abc import Mapping
 from pathlib import Path

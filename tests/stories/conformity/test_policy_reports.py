@@ -1,7 +1,5 @@
 """Policy reports publish conformity findings, and reports from other tools can deny faults."""
 
-from __future__ import annotations
-
 from typing import Any
 
 import pytest

@@ -1,7 +1,5 @@
 """A conformity run that finds nothing new stores almost nothing, but every output lists all of its findings."""
 
-from __future__ import annotations
-
 import json
 
 import pytest

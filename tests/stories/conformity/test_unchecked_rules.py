@@ -1,7 +1,5 @@
 """Conformity rules that lack read permissions are skipped, and ``simian check`` lists them."""
 
-from __future__ import annotations
-
 import pytest
 
 from simian_army.cli.check import check

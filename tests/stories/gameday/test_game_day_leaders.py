@@ -1,7 +1,5 @@
 """A game day has one leader. A user who starts it again joins as a watcher, and can send commands."""
 
-from __future__ import annotations
-
 import json
 import shutil
 import threading

@@ -1,7 +1,5 @@
 """A GameDay object runs once per generation or on its schedule, and accepts commands through an annotation."""
 
-from __future__ import annotations
-
 from datetime import datetime, timedelta
 
 import pytest

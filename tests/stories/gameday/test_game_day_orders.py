@@ -1,7 +1,5 @@
 """A game day waits for its participants' commands, including after a halt, and its result records them."""
 
-from __future__ import annotations
-
 import json
 import re
 from concurrent.futures import ThreadPoolExecutor

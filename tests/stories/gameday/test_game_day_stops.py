@@ -1,7 +1,5 @@
 """A deliberate stop is reported as such, with the user's name. Ann leads each game day, and Eve stops it."""
 
-from __future__ import annotations
-
 import threading
 
 import pytest

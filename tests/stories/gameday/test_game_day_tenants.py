@@ -1,7 +1,5 @@
 """A GameDay object uses only allowed monkeys and probes, affects and names only its namespace, and obeys limits."""
 
-from __future__ import annotations
-
 import threading
 from datetime import timedelta
 from typing import Any

@@ -1,7 +1,5 @@
 """A game day runs its steps in order, reverts everything if one goes wrong, and resumes after a crash."""
 
-from __future__ import annotations
-
 import json
 import os
 import re

@@ -1,7 +1,5 @@
 """``simian suggest`` writes a ready-to-run game day for one workload."""
 
-from __future__ import annotations
-
 import json
 import re
 import shlex

@@ -1,7 +1,5 @@
 """A run that needs approval waits for its targets' owners, and is checked again before the injection."""
 
-from __future__ import annotations
-
 import json
 from contextlib import ExitStack
 from datetime import datetime, timedelta

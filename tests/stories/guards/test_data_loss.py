@@ -1,7 +1,5 @@
 """A StatefulSet with an emptyDir and no volume claim loses a pod only if it has that fault's own label."""
 
-from __future__ import annotations
-
 import json
 import shlex
 from pathlib import Path

@@ -1,7 +1,5 @@
 """Commands explain the limits that get in a user's way, and accept what a user is likely to type."""
 
-from __future__ import annotations
-
 import re
 
 import pytest

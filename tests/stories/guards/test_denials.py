@@ -1,7 +1,5 @@
 """The output lists each reason why a target got no fault once, and mentions no reasons if there are none."""
 
-from __future__ import annotations
-
 import pytest
 
 from simian_army.cli.once import once

@@ -1,7 +1,5 @@
 """An annotation that forbids evictions overrides the namespace's opt-in, but not the workload's own."""
 
-from __future__ import annotations
-
 import pytest
 
 from tests.stories.shop import OPT_IN, Shop, denials, monkey, run_monkey, workload

@@ -1,7 +1,5 @@
 """Following the advice of `simian why` allows the fault, without relaxing any of the fleet's limits."""
 
-from __future__ import annotations
-
 import json
 import re
 import shlex

@@ -1,7 +1,5 @@
 """In the complete application, each guard denies the faults that it should, and all guards allow a harmless one."""
 
-from __future__ import annotations
-
 from collections.abc import Callable
 from dataclasses import dataclass
 from datetime import timedelta

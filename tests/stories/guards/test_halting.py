@@ -1,7 +1,5 @@
 """Every kind of halt reverts held faults, and blocks new ones until it is lifted."""
 
-from __future__ import annotations
-
 import json
 from collections.abc import Callable
 from pathlib import Path

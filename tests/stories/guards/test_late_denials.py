@@ -1,7 +1,5 @@
 """A fault that has passed the screening is still denied if something changes before its injection."""
 
-from __future__ import annotations
-
 from collections.abc import Iterator
 
 import pytest

@@ -1,7 +1,5 @@
 """``simian check`` warns about limits that keep a monkey from its targets, and ``simian why`` names the setting."""
 
-from __future__ import annotations
-
 import json
 from collections.abc import Iterator
 from pathlib import Path

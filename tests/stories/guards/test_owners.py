@@ -1,7 +1,5 @@
 """Owners are notified of faults on their own targets, only through the configured receivers."""
 
-from __future__ import annotations
-
 from collections.abc import Iterator
 
 import pytest

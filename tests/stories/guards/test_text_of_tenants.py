@@ -1,7 +1,5 @@
 """Text that tenants write on objects cannot inject commands, and is cheap to process at any length."""
 
-from __future__ import annotations
-
 from shlex import split
 from time import process_time
 

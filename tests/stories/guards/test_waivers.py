@@ -1,7 +1,5 @@
 """A person may waive the cooldown or the office hours for one command, if the platform team allows it."""
 
-from __future__ import annotations
-
 import shlex
 from datetime import timedelta
 

@@ -1,7 +1,5 @@
 """``simian why`` shows whether a target can get a fault, which guard denies it, and the command that would allow it."""
 
-from __future__ import annotations
-
 import json
 import re
 import shlex

@@ -1,7 +1,5 @@
 """The immune system keeps watching after a fault or rollout, blocks groups, and rolls back opted-in workloads."""
 
-from __future__ import annotations
-
 from collections.abc import Iterator
 from contextlib import contextmanager
 from typing import Any

@@ -1,7 +1,5 @@
 """The immune system without monkeys: which rollouts it watches and rolls back, and what a dry run reports."""
 
-from __future__ import annotations
-
 import json
 from typing import Any
 from urllib.parse import unquote_plus

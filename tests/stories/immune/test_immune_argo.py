@@ -1,7 +1,5 @@
 """Which steps of an Argo Rollout are watched. These tests simulate its controller; tests/real/e2e uses the real one."""
 
-from __future__ import annotations
-
 import pytest
 
 from simian_army.cli.check import check

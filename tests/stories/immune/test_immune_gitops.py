@@ -1,7 +1,5 @@
 """Under GitOps, a failed rollout triggers a hook and a notification instead of a rollback."""
 
-from __future__ import annotations
-
 import json
 import shutil
 import socket

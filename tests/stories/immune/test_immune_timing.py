@@ -1,7 +1,5 @@
 """When the immune system judges a release, and what it checks before and after a rollback."""
 
-from __future__ import annotations
-
 import pytest
 
 from simian_army.app.build import App

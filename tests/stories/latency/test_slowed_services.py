@@ -1,7 +1,5 @@
 """Before a Service is slowed down, other consumers of its endpoints cause a refusal or a warning."""
 
-from __future__ import annotations
-
 import json
 import re
 from typing import Any

@@ -1,7 +1,5 @@
 """A restricted fleet in the shop, its admission policy, and its users."""
 
-from __future__ import annotations
-
 from collections.abc import Iterator
 from contextlib import contextmanager
 

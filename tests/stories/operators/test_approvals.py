@@ -1,7 +1,5 @@
 """With `approval: {by: another-operator}`, only a second person's verified approval starts a fault."""
 
-from __future__ import annotations
-
 from contextlib import nullcontext
 from datetime import timedelta
 

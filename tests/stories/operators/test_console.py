@@ -1,7 +1,5 @@
 """In a restricted fleet, the console starts nothing without a ticket, and stops faults for anyone."""
 
-from __future__ import annotations
-
 from datetime import timedelta
 from http import HTTPStatus
 

@@ -1,7 +1,5 @@
 """What an operator may inject, probe, retest and read, and when a name counts as verified."""
 
-from __future__ import annotations
-
 import json
 from datetime import timedelta
 

@@ -1,7 +1,5 @@
 """When the configured ledger changes, commands report what the old one still contains, and can copy it."""
 
-from __future__ import annotations
-
 import re
 from datetime import timedelta
 

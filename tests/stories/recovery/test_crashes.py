@@ -1,7 +1,5 @@
 """After a crash, every fault is found in the ledger, the watchdog's records or a target's mark, and reverted."""
 
-from __future__ import annotations
-
 import json
 import sqlite3
 from collections.abc import Callable

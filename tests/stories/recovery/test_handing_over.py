@@ -1,7 +1,5 @@
 """A command hands a run over to the running agent only if their configurations are equivalent."""
 
-from __future__ import annotations
-
 import json
 import threading
 from collections.abc import Callable

@@ -1,7 +1,5 @@
 """``simian leave`` reverts all faults and deletes the fleet's objects in the cluster, or reports what prevents that."""
 
-from __future__ import annotations
-
 import json
 import re
 from collections.abc import Sequence

@@ -1,7 +1,5 @@
 """If the context points to another cluster after a crash, objects with the same names there do not count."""
 
-from __future__ import annotations
-
 import json
 from collections.abc import Iterator
 from contextlib import contextmanager

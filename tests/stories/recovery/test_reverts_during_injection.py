@@ -1,7 +1,5 @@
 """A revert waits neither for a fault's effect to be observed, nor for the other faults in its run."""
 
-from __future__ import annotations
-
 from collections.abc import Callable, Iterator
 
 import pytest

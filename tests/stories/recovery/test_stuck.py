@@ -1,7 +1,5 @@
 """A stuck fault blocks similar faults, and its revert is retried until it succeeds or a user closes the fault."""
 
-from __future__ import annotations
-
 import json
 
 import pytest

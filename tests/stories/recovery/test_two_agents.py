@@ -1,7 +1,5 @@
 """With two agents in a fleet, the standby takes over from the leader, and no fault is lost or injected twice."""
 
-from __future__ import annotations
-
 import json
 import os
 import signal

@@ -1,7 +1,5 @@
 """A namespace that cannot be read does not stop the others, and every result names it."""
 
-from __future__ import annotations
-
 import json
 
 import pytest

@@ -1,7 +1,5 @@
 """`simian coverage --dependency` answers "what breaks if redis fails?"."""
 
-from __future__ import annotations
-
 import json
 from datetime import timedelta
 

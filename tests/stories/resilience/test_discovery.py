@@ -1,7 +1,5 @@
 """`simian test` finds what to test in the embedded cluster, and reports how."""
 
-from __future__ import annotations
-
 import json
 import shlex
 

@@ -1,7 +1,5 @@
 """The guide's section "Test on a schedule", followed on an embedded cluster."""
 
-from __future__ import annotations
-
 import pytest
 import yaml
 

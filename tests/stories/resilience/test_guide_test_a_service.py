@@ -1,7 +1,5 @@
 """The guide to cluster tests, followed on the demo's cluster, whose test pods serve over real sockets."""
 
-from __future__ import annotations
-
 import json
 import re
 import shlex

@@ -1,7 +1,5 @@
 """``simian once`` describes a resilience monkey's run as tests, not as a fault that is held and reverted."""
 
-from __future__ import annotations
-
 import threading
 
 import pytest

@@ -1,7 +1,5 @@
 """Every view shows a workload with an open weakness as failed, until a test, an exemption or a removal ends that."""
 
-from __future__ import annotations
-
 import json
 from datetime import timedelta
 

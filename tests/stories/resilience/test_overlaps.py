@@ -1,7 +1,5 @@
 """Resilience tests wait for the faults on a workload and its dependencies. Here, search depends on web."""
 
-from __future__ import annotations
-
 import queue
 from contextlib import closing, contextmanager
 from types import SimpleNamespace

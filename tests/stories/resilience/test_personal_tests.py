@@ -1,7 +1,5 @@
 """`simian test --context` without a configuration, mostly as a user who has the `edit` role in one namespace."""
 
-from __future__ import annotations
-
 import json
 import re
 import shlex

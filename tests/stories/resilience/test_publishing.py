@@ -1,7 +1,5 @@
 """`simian test` leaves its verdict on the workload, in an annotation and an Event, and changes nothing else."""
 
-from __future__ import annotations
-
 import pytest
 
 from simian_army.app.context import open_context, read_config

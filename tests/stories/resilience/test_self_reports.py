@@ -1,7 +1,5 @@
 """A colleague's published summary appears in every view, but affects no decision."""
 
-from __future__ import annotations
-
 import json
 from datetime import timedelta
 

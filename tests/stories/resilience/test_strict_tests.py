@@ -1,7 +1,5 @@
 """`simian test --fail-on not-tested`, and what `simian test` prints of a header."""
 
-from __future__ import annotations
-
 import json
 
 import pytest

@@ -1,7 +1,5 @@
 """A test pod in the engine: what denies it, what ends it, and that it never counts as a fault."""
 
-from __future__ import annotations
-
 import json
 from contextlib import contextmanager
 

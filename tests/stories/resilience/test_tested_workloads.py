@@ -1,7 +1,5 @@
 """A report describes the workload as it was during the run, regardless of later changes."""
 
-from __future__ import annotations
-
 import pytest
 
 from simian_army.report.runs import read_run

@@ -1,7 +1,5 @@
 """How a known weakness affects the monkey's priorities, notifications, exemptions and reports."""
 
-from __future__ import annotations
-
 import json
 import shlex
 

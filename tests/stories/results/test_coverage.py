@@ -1,7 +1,5 @@
 """``simian coverage`` shows which workloads are tested. Reports and ``conform`` show the same figures."""
 
-from __future__ import annotations
-
 import json
 import re
 from datetime import timedelta

@@ -1,7 +1,5 @@
 """From the injection until the verdict, the affected workloads and their callers are watched."""
 
-from __future__ import annotations
-
 import json
 import threading
 from datetime import timedelta

@@ -1,7 +1,5 @@
 """``api`` calls ``db``, whose team ships a release during a fault on ``api``."""
 
-from __future__ import annotations
-
 import threading
 from datetime import datetime, timedelta
 from unittest.mock import Mock

@@ -1,7 +1,5 @@
 """However a run is started, every output shows it, with the same result and the same starter."""
 
-from __future__ import annotations
-
 import re
 from collections.abc import Callable, Iterator
 from dataclasses import dataclass

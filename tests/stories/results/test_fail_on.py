@@ -1,7 +1,5 @@
 """With ``--fail-on``, rerunning a failed test does not pass until the failure is analysed."""
 
-from __future__ import annotations
-
 import json
 
 import pytest

@@ -1,7 +1,5 @@
 """If a group does not recover in time, further faults on it are blocked until the run is analysed."""
 
-from __future__ import annotations
-
 import json
 from contextlib import nullcontext
 from datetime import timedelta

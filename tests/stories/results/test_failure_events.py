@@ -1,7 +1,5 @@
 """A failed run reads its workload's Events, without letting that delay a revert or change the result."""
 
-from __future__ import annotations
-
 import threading
 from datetime import timedelta
 

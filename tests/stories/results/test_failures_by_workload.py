@@ -1,7 +1,5 @@
 """One run fails two teams' workloads. Each is listed, analysed, retested and reported separately."""
 
-from __future__ import annotations
-
 import json
 import re
 import shlex

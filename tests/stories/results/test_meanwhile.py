@@ -1,7 +1,5 @@
 """What else happens to a workload during a fault: releases, scale-ins, liveness kills and blocked recoveries."""
 
-from __future__ import annotations
-
 import threading
 from datetime import timedelta
 

@@ -1,7 +1,5 @@
 """The leader records an owner's annotation as the analysis of that workload's failures, and nothing more."""
 
-from __future__ import annotations
-
 import shlex
 from collections.abc import Iterator
 from unittest.mock import patch

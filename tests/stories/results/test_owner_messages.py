@@ -1,7 +1,5 @@
 """Owners hear of a failure, of a retest that leaves it open, and of its end: in chat, by webhook and as Events."""
 
-from __future__ import annotations
-
 from collections.abc import Iterator
 from contextlib import contextmanager
 from dataclasses import dataclass

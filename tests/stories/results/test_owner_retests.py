@@ -1,7 +1,5 @@
 """An owner annotates a failed workload, and its monkey retests it. No operator takes part."""
 
-from __future__ import annotations
-
 import json
 from collections.abc import Iterator
 from contextlib import contextmanager

@@ -1,7 +1,5 @@
 """A period's report says if the fleet is paused."""
 
-from __future__ import annotations
-
 from pathlib import Path
 
 import pytest

@@ -1,7 +1,5 @@
 """``simian ready`` blocks a release while its workload has an active fault or an unanalysed failure."""
 
-from __future__ import annotations
-
 import json
 import shlex
 from typing import Any

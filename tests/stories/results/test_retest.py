@@ -1,7 +1,5 @@
 """From a failed run, `simian analyse` and `simian inject --retest` lead to a pass that closes the failure."""
 
-from __future__ import annotations
-
 import os
 import re
 import shlex

@@ -1,7 +1,5 @@
 """A retest meets the limits of the probe that failed, although the monkey's own probe is laxer."""
 
-from __future__ import annotations
-
 import json
 import re
 from types import SimpleNamespace

@@ -1,7 +1,5 @@
 """A steady state is measured before, during and after a fault, and is held, broken or inconclusive."""
 
-from __future__ import annotations
-
 import json
 from collections.abc import Callable, Iterator
 from dataclasses import dataclass

@@ -1,7 +1,5 @@
 """An operator's `why`, an owner's `why`, the console's page and the owner's messages show each state alike."""
 
-from __future__ import annotations
-
 import json
 import re
 from collections.abc import Callable, Sequence

@@ -1,7 +1,5 @@
 """The agent publishes a summary of each namespace, for engineers who have only the ``view`` role."""
 
-from __future__ import annotations
-
 import threading
 from typing import Any
 

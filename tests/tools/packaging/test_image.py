@@ -1,7 +1,5 @@
 """The image is small, contains no secrets or shell, and lists its components."""
 
-from __future__ import annotations
-
 import gzip
 import hashlib
 import io

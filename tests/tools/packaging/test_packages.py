@@ -1,7 +1,5 @@
 """The wheel is one complete package, works alongside similarly named ones, and opens no connection on import."""
 
-from __future__ import annotations
-
 import os
 import re
 import shutil

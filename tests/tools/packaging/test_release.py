@@ -1,7 +1,5 @@
 """A release is complete, and its files are reproducible."""
 
-from __future__ import annotations
-
 import hashlib
 import os
 import shutil

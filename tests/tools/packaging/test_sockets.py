@@ -3,8 +3,6 @@
 These tests never pass another machine's address to a socket. Instead, they treat this machine as remote.
 """
 
-from __future__ import annotations
-
 import os
 import socket
 from collections.abc import Iterator

@@ -1,7 +1,5 @@
 """The GitHub workflows pin their actions, have minimal permissions, and pass the usual linters."""
 
-from __future__ import annotations
-
 import os
 import re
 import subprocess

@@ -3,8 +3,6 @@
 It must name 95 % of the stuck services, pass none of them, and accuse none that recovers.
 """
 
-from __future__ import annotations
-
 import argparse
 import signal
 import sys

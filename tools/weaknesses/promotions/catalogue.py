@@ -1,7 +1,5 @@
 """The services, each with its library's defaults and after following our advice."""
 
-from __future__ import annotations
-
 from dataclasses import dataclass, replace
 from pathlib import Path
 

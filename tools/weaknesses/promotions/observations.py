@@ -1,7 +1,5 @@
 """Store each service's outcome in a real promotion as a JSON file, with the versions that were observed."""
 
-from __future__ import annotations
-
 import hashlib
 from collections.abc import Sequence
 from pathlib import Path

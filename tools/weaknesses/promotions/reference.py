@@ -1,7 +1,5 @@
 """Observe services during a real promotion. This shares no code with ``simian test``."""
 
-from __future__ import annotations
-
 import socket
 from collections.abc import Mapping, Sequence
 from contextlib import closing

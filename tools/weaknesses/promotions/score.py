@@ -1,7 +1,5 @@
 """Compare the results of the demotion experiment with the real promotions, and the totals with their targets."""
 
-from __future__ import annotations
-
 from collections.abc import Sequence
 from typing import NamedTuple
 

@@ -1,7 +1,5 @@
 """Run PostgreSQL, MariaDB or Redis, and really promote a replica of it."""
 
-from __future__ import annotations
-
 import shutil
 from collections.abc import Iterator
 from contextlib import closing, contextmanager

@@ -1,7 +1,5 @@
 """Install the services' libraries. Versions are pinned next to the programs, or are Debian's."""
 
-from __future__ import annotations
-
 import json
 import re
 import shutil

@@ -1,7 +1,5 @@
 """Run the demotion experiment on a service, with the same software and settings as in the real promotion."""
 
-from __future__ import annotations
-
 from pathlib import Path
 
 from tools.cluster.fleet import SIMIAN

@@ -3,8 +3,6 @@
 Without this reference, their ``stays-on-old-primary`` would count as a false accusation.
 """
 
-from __future__ import annotations
-
 import socket
 from collections.abc import Iterator, Mapping, Sequence
 from contextlib import ExitStack, closing, contextmanager

@@ -3,8 +3,6 @@
 hey prints only totals. The criteria also need the time of each request, its connection, and whether it was read.
 """
 
-from __future__ import annotations
-
 import socket
 import ssl
 import threading

@@ -3,8 +3,6 @@
 A field is None if it was not observed, because an earlier fact made that unnecessary or impossible.
 """
 
-from __future__ import annotations
-
 from typing import Literal
 
 from msgspec import Struct, field

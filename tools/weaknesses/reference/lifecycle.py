@@ -1,7 +1,5 @@
 """Observe how a real replica starts, how it ends in a rolling restart, and whether it survives a quiet minute."""
 
-from __future__ import annotations
-
 from collections.abc import Collection, Sequence
 from concurrent.futures import ThreadPoolExecutor
 from contextlib import ExitStack

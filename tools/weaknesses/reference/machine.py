@@ -1,7 +1,5 @@
 """The node that all observations share: its network, its pods, and a CPU that they must not overload."""
 
-from __future__ import annotations
-
 import ctypes
 import os
 import socket

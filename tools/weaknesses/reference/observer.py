@@ -1,7 +1,5 @@
 """Observe services from the catalogue, and store each observation as soon as it is complete."""
 
-from __future__ import annotations
-
 from collections.abc import Callable, Iterator, Sequence
 from contextlib import contextmanager
 from dataclasses import dataclass, replace

@@ -1,7 +1,5 @@
 """Observe a real replica while one of its dependencies really fails. Requests go to the pod, ready or not."""
 
-from __future__ import annotations
-
 from collections.abc import Callable, Collection, Sequence
 from contextlib import AbstractContextManager, nullcontext
 from functools import partial

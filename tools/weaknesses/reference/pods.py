@@ -1,7 +1,5 @@
 """Follow every pod of a cluster with two watches. Polling dozens of pods would load the machine that we observe."""
 
-from __future__ import annotations
-
 import json
 import ssl
 import threading

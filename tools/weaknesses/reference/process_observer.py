@@ -1,7 +1,5 @@
 """Observe services as local processes, with the same scenarios and criteria as on the node."""
 
-from __future__ import annotations
-
 import threading
 from collections.abc import Sequence
 from contextlib import closing

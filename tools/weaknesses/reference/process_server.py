@@ -1,7 +1,5 @@
 """Make a real server on loopback fail. Use this only in a thread that has a network namespace of its own."""
 
-from __future__ import annotations
-
 from collections.abc import Callable, Iterator
 from contextlib import AbstractContextManager, contextmanager
 

@@ -1,7 +1,5 @@
 """A service that runs as a supervised local process. Its history is recorded like that of a pod without probes."""
 
-from __future__ import annotations
-
 import socket
 import threading
 from collections.abc import Iterator, Sequence

@@ -1,7 +1,5 @@
 """The one real replica of a service, wherever it runs: check that it is healthy, and run scenarios on it."""
 
-from __future__ import annotations
-
 import copy
 from abc import ABC, abstractmethod
 from collections import Counter

@@ -1,7 +1,5 @@
 """Make the real server behind a dependency fail: stop it, freeze it, cut it off, or fail over to a standby."""
 
-from __future__ import annotations
-
 from collections.abc import Iterator
 from contextlib import AbstractContextManager, contextmanager
 from dataclasses import replace

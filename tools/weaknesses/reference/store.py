@@ -1,7 +1,5 @@
 """The stored observations: one JSON file per service, with the versions and the definition that were observed."""
 
-from __future__ import annotations
-
 import hashlib
 import json
 import threading

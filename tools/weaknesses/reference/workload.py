@@ -1,7 +1,5 @@
 """The real Deployment of a service, with one replica that can be replaced, restarted or deleted."""
 
-from __future__ import annotations
-
 from collections.abc import Iterator
 from contextlib import contextmanager
 

@@ -1,7 +1,5 @@
 """Run Redis or RabbitMQ in a network namespace of its own, and really restart it or fail it over."""
 
-from __future__ import annotations
-
 import shutil
 from abc import ABC, abstractmethod
 from collections.abc import Iterator

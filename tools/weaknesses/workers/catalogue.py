@@ -1,7 +1,5 @@
 """The workers, with their defaults and after following our advice. Their job commands are those of the guide."""
 
-from __future__ import annotations
-
 import json
 from collections.abc import Mapping
 from dataclasses import dataclass, replace

@@ -1,7 +1,5 @@
 """The workers' part of each command of ``python -m tools.weaknesses``."""
 
-from __future__ import annotations
-
 from collections.abc import Sequence
 from functools import partial
 from pathlib import Path

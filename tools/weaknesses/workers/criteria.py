@@ -4,8 +4,6 @@ The criteria were fixed before anything was measured. Each worker has seven outc
 each while idle and while busy, and a shutdown during a job. An outcome that was not tested never agrees.
 """
 
-from __future__ import annotations
-
 from typing import Literal
 
 from msgspec import Struct

@@ -1,7 +1,5 @@
 """Put a fresh worker through one real failure, and return the facts."""
 
-from __future__ import annotations
-
 import re
 from collections.abc import Callable
 

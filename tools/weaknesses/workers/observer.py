@@ -1,7 +1,5 @@
 """Observe workers in real failures, and store one JSON file for each."""
 
-from __future__ import annotations
-
 import hashlib
 import threading
 from collections.abc import Callable, Sequence

@@ -1,7 +1,5 @@
 """The processes of one experiment, each with its own log."""
 
-from __future__ import annotations
-
 from collections.abc import Mapping, Sequence
 from contextlib import suppress
 from pathlib import Path

@@ -1,7 +1,5 @@
 """Compare the results of ``simian test --job`` with the real failures, and the totals with their targets."""
 
-from __future__ import annotations
-
 from collections.abc import Iterator, Mapping, Sequence
 from typing import NamedTuple
 

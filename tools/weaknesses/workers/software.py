@@ -1,7 +1,5 @@
 """Install the workers' libraries and RabbitMQ. Versions are pinned next to the programs, or are Debian's."""
 
-from __future__ import annotations
-
 import json
 from collections.abc import Callable, Mapping
 from functools import cache

@@ -1,7 +1,5 @@
 """Run ``simian test --job`` on a worker, with the same software and settings as in the real failures."""
 
-from __future__ import annotations
-
 import shlex
 from concurrent.futures import ThreadPoolExecutor
 from pathlib import Path

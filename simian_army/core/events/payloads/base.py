@@ -1,7 +1,5 @@
 """The fields that any event may have."""
 
-from __future__ import annotations
-
 from collections.abc import Mapping, Sequence
 from types import NoneType
 from typing import Any

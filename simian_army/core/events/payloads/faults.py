@@ -1,7 +1,5 @@
 """The payloads of a fault's events, from its intent to its end."""
 
-from __future__ import annotations
-
 from collections.abc import Mapping, Sequence
 from datetime import UTC, datetime
 from types import NoneType

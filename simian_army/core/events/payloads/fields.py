@@ -8,8 +8,6 @@ A payload wraps the stored JSON object and decodes each field on access. Decodin
 - To match the format of earlier releases, some events must omit a key while others store its default value.
 """
 
-from __future__ import annotations
-
 from collections.abc import Callable, Mapping, Sequence
 from datetime import UTC, datetime
 from functools import partial

@@ -1,7 +1,5 @@
 """The payloads of conformity findings and of changes to them."""
 
-from __future__ import annotations
-
 from collections.abc import Sequence
 from datetime import datetime
 

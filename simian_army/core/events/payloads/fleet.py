@@ -1,7 +1,5 @@
 """The payloads of requests to the agent, halts, configurations, deliveries and comparisons."""
 
-from __future__ import annotations
-
 from collections.abc import Mapping, Sequence
 
 from simian_army.core.events.payloads.base import EventData

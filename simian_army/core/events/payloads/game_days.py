@@ -1,7 +1,5 @@
 """The payloads of a game day's events."""
 
-from __future__ import annotations
-
 from collections.abc import Sequence
 from datetime import datetime
 

@@ -1,7 +1,5 @@
 """Translate the keys, guard names and states that earlier releases stored."""
 
-from __future__ import annotations
-
 from collections.abc import Mapping
 from typing import Any
 

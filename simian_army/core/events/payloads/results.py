@@ -1,7 +1,5 @@
 """The payloads of verdicts, measurements, test reports and analyses."""
 
-from __future__ import annotations
-
 from collections.abc import Mapping, Sequence
 from types import NoneType
 

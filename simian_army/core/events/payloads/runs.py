@@ -1,7 +1,5 @@
 """The payloads of the events that start, skip, announce or summarise a run."""
 
-from __future__ import annotations
-
 from collections.abc import Iterator, Mapping, Sequence
 from datetime import datetime
 

@@ -1,7 +1,5 @@
 """Add up the resources that pods request, and those that remain free on each node."""
 
-from __future__ import annotations
-
 from collections import defaultdict
 from collections.abc import Callable, Iterable, Mapping, Sequence
 from decimal import Decimal

@@ -1,7 +1,5 @@
 """Distinguish a pod's application container from its sidecars, and restrict our own containers."""
 
-from __future__ import annotations
-
 from typing import Any
 
 from simian_army.core.model.entities import Json

@@ -1,7 +1,5 @@
 """The interface of ``sidecar/crash.py``. The agent and the image may be different versions, so change nothing."""
 
-from __future__ import annotations
-
 from enum import IntEnum
 
 COMMAND = ("python", "-m", "simian_army.sidecar.crash")

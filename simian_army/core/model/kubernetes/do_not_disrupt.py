@@ -1,7 +1,5 @@
 """The annotations with which an owner asks node autoscalers not to evict a pod."""
 
-from __future__ import annotations
-
 from collections.abc import Mapping
 
 from simian_army.core.model.targets import annotation_key

@@ -1,7 +1,5 @@
 """Read nested fields of Kubernetes objects and other JSON, which may be missing or have an unexpected type."""
 
-from __future__ import annotations
-
 from typing import Any
 
 from simian_army.core.model.entities import Json

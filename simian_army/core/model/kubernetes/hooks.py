@@ -1,7 +1,5 @@
 """Recognise the Helm hooks that run only once. A chart may also install an ordinary Deployment as a hook."""
 
-from __future__ import annotations
-
 from collections.abc import Mapping
 
 _HELM_HOOK = "helm.sh/hook"

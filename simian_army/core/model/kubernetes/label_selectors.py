@@ -1,7 +1,5 @@
 """Match labels against label queries (``app=web,tier in (a,b)``) and Kubernetes LabelSelector objects."""
 
-from __future__ import annotations
-
 import re
 from collections.abc import Callable, Iterator, Mapping
 from typing import Any

@@ -3,8 +3,6 @@
 The ledger is permanent, so nothing here may hold text that a workload wrote, such as the output of a probe.
 """
 
-from __future__ import annotations
-
 import re
 from datetime import datetime
 from typing import Literal

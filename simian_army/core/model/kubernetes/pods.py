@@ -1,7 +1,5 @@
 """Pod states as Kubernetes reports them during a fault, and the summary that the ledger stores."""
 
-from __future__ import annotations
-
 from collections.abc import Callable, Collection, Iterable, Mapping, Sequence
 from concurrent.futures import Future
 from datetime import datetime, timedelta

@@ -1,7 +1,5 @@
 """Parse quantities, such as ``100m`` or ``1.5Gi``, and match tolerations to taints, as Kubernetes does."""
 
-from __future__ import annotations
-
 import math
 import re
 from collections.abc import Mapping, Sequence

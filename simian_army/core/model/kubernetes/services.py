@@ -1,7 +1,5 @@
 """Decide from their manifests whether a Service routes to a pod, as Kubernetes' EndpointSlice controller does."""
 
-from __future__ import annotations
-
 from collections.abc import Iterable, Mapping
 
 from simian_army.core.model.entities import Json

@@ -6,8 +6,6 @@ The data is stored in ``Target.facts`` as plain JSON when a monkey requests it. 
 The functions below convert the JSON to typed values. They return None if the data is missing or malformed.
 """
 
-from __future__ import annotations
-
 from collections.abc import Mapping, Sequence
 from enum import StrEnum
 from typing import Any

@@ -1,7 +1,5 @@
 """Reduce the ways in which people write a dependency to its host and port, without any password."""
 
-from __future__ import annotations
-
 import re
 from urllib.parse import urlsplit
 

@@ -1,7 +1,5 @@
 """A resilience test's measurements of a failing dependency, as the ledger stores them."""
 
-from __future__ import annotations
-
 from collections.abc import Mapping
 from typing import Literal
 

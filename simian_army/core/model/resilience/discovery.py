@@ -1,7 +1,5 @@
 """Where a resilience test found a dependency or a URL path."""
 
-from __future__ import annotations
-
 from typing import Literal
 
 from simian_army.core.util.values import Value

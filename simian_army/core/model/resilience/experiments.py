@@ -1,7 +1,5 @@
 """Experiments, the units of a resilience test, as reports store them. Durations are in seconds."""
 
-from __future__ import annotations
-
 from simian_army.core.util.values import Value
 
 # The events that involve no failure. Every other event is the name of a file in ``features/resilience/failures/``.

@@ -1,7 +1,5 @@
 """Hide the values of literal request headers, and the bodies and queries of writes, which may be credentials."""
 
-from __future__ import annotations
-
 import json
 import re
 from collections.abc import Iterator, Mapping

@@ -1,7 +1,5 @@
 """The report of a resilience test, as the ledger stores it."""
 
-from __future__ import annotations
-
 from collections.abc import Mapping, Sequence
 from threading import Lock
 from typing import Any, Literal, Protocol

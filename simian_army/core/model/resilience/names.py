@@ -1,7 +1,5 @@
 """The names of resilience tests, and of the objects, variables and annotations that they use."""
 
-from __future__ import annotations
-
 TEST_POD = "test-pod"
 """The fault kind that runs resilience tests. It harms no existing pod, so it does not count towards fault limits."""
 

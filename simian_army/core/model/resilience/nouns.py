@@ -1,7 +1,5 @@
 """The terms that messages use for each kind of replica: a test pod, a local process or a Compose container."""
 
-from __future__ import annotations
-
 from simian_army.core.util.values import Value
 
 

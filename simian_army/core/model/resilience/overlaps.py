@@ -1,7 +1,5 @@
 """Relate faults to resilience tests, which would mistake a fault's effect for a weakness."""
 
-from __future__ import annotations
-
 from collections.abc import Collection, Iterable, Mapping, Sequence
 from typing import Protocol
 

@@ -1,7 +1,5 @@
 """Bounded summaries of a resilience test's requests over time, from which reports draw their plots."""
 
-from __future__ import annotations
-
 from collections.abc import Iterable
 
 from simian_army.core.util.values import Value

@@ -4,8 +4,6 @@ The name of a GET route is its path. Any other name has the form ``POST /orders?
 query values, so names can be shown and stored anywhere.
 """
 
-from __future__ import annotations
-
 import re
 from base64 import b64decode, b64encode
 from collections.abc import Iterable, Mapping, Sequence

@@ -1,7 +1,5 @@
 """The settings of resilience tests, and their defaults."""
 
-from __future__ import annotations
-
 import math
 from collections.abc import Mapping
 from datetime import timedelta

@@ -1,7 +1,5 @@
 """The IDs under which weaknesses are stored and exempted. Each belongs to a check of `simian test`."""
 
-from __future__ import annotations
-
 from collections.abc import Mapping
 
 WEAKNESS_IDS = (

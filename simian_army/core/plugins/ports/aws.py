@@ -1,7 +1,5 @@
 """The AWS operations available to faults and guards."""
 
-from __future__ import annotations
-
 from collections.abc import Mapping, Sequence
 from typing import Any, Protocol
 

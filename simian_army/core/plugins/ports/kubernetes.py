@@ -3,8 +3,6 @@
 Every request has a time limit. Mutating requests are sent once and never retried.
 """
 
-from __future__ import annotations
-
 from collections.abc import Iterator, Mapping, Sequence
 from datetime import datetime
 from types import MappingProxyType

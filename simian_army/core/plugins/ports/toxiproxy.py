@@ -1,7 +1,5 @@
 """The toxiproxy operations available to faults, and the translation of fault parameters into toxics."""
 
-from __future__ import annotations
-
 from collections.abc import Iterator, Mapping, Sequence
 from functools import partial
 from math import isfinite

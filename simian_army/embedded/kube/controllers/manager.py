@@ -1,7 +1,5 @@
 """Run the embedded Kubernetes controllers in one thread, reconciling objects when they change or are requeued."""
 
-from __future__ import annotations
-
 import heapq
 import threading
 from collections import OrderedDict

@@ -1,7 +1,5 @@
 """The embedded scheduler and kubelet: assign pods to nodes, start them and terminate them."""
 
-from __future__ import annotations
-
 from simian_army.embedded.kube.cluster import AT_ONCE, Cluster, WriteOptions
 from simian_army.embedded.kube.objects import (
     Json,

@@ -1,7 +1,5 @@
 """Embedded Kubernetes controllers that update EndpointSlices and the status of PodDisruptionBudgets."""
 
-from __future__ import annotations
-
 from simian_army.core.model.kubernetes.services import routing_services
 from simian_army.embedded.kube.cluster import Cluster
 from simian_army.embedded.kube.eviction import refresh, selected

@@ -1,7 +1,5 @@
 """Embedded Kubernetes controllers that create and delete pods for workloads such as Deployments and Jobs."""
 
-from __future__ import annotations
-
 import hashlib
 import json
 

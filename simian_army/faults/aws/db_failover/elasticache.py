@@ -4,8 +4,6 @@ AWS may report the group as available throughout a failover, and does not identi
 group's ElastiCache events are therefore the best evidence that a failover happened.
 """
 
-from __future__ import annotations
-
 from collections.abc import Sequence
 from datetime import datetime, timedelta
 from random import Random

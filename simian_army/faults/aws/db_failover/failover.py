@@ -4,8 +4,6 @@ This module defines the base class for failovers, the risks that a user can allo
 and the type that represents an AWS event.
 """
 
-from __future__ import annotations
-
 from abc import ABC, abstractmethod
 from collections.abc import Iterable, Mapping, Sequence
 from datetime import datetime, timedelta

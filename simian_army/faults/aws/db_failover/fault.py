@@ -1,7 +1,5 @@
 """The ``db-failover`` fault: fail a database or cache over to its standby."""
 
-from __future__ import annotations
-
 from collections.abc import Mapping, Sequence
 from typing import ClassVar
 

@@ -1,7 +1,5 @@
 """Use the RDS API to fail over a Multi-AZ DB instance or an RDS, DocumentDB or Neptune cluster."""
 
-from __future__ import annotations
-
 from collections.abc import Iterator, Sequence
 from datetime import datetime, timedelta
 

@@ -5,8 +5,6 @@ start. This module therefore records which instance is the writer before the exp
 that the writer has changed.
 """
 
-from __future__ import annotations
-
 from collections.abc import Iterable, Iterator, Mapping, Sequence
 from datetime import datetime
 

@@ -1,7 +1,5 @@
 """Inspect an FIS experiment: who started it, which resources it selected, its progress and its outcome."""
 
-from __future__ import annotations
-
 from collections.abc import Iterator, Mapping
 from datetime import UTC, datetime, timedelta
 

@@ -1,7 +1,5 @@
 """The ``fis`` fault: start an AWS Fault Injection Service experiment from a template, monitor it and stop it."""
 
-from __future__ import annotations
-
 import hashlib
 from collections import Counter
 from collections.abc import Iterable, Iterator, Mapping, Sequence

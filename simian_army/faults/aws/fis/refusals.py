@@ -4,8 +4,6 @@ Each reason for refusing a template includes a suggested fix. This module also d
 after the experiment ends.
 """
 
-from __future__ import annotations
-
 from collections.abc import Iterator, Sequence
 from datetime import timedelta
 

@@ -1,7 +1,5 @@
 """Count a load balancer's healthy targets, an Auto Scaling group's instances or an EKS cluster's nodes by zone."""
 
-from __future__ import annotations
-
 from collections import Counter
 from collections.abc import Iterator, Mapping, Sequence
 

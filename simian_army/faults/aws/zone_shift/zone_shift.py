@@ -1,7 +1,5 @@
 """The ``zone-shift`` fault: move traffic away from a zone with an ARC zonal shift, then cancel the shift."""
 
-from __future__ import annotations
-
 import re
 from collections.abc import Mapping, Sequence
 from datetime import timedelta

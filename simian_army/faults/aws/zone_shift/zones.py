@@ -3,8 +3,6 @@
 The target must be able to tolerate losing that zone, and there must be no conflicting zonal shift.
 """
 
-from __future__ import annotations
-
 from collections.abc import Collection, Mapping, Sequence
 
 from simian_army.core.model.entities import Target

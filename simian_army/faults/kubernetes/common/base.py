@@ -7,8 +7,6 @@ A new fault subclasses one of these:
 - ``KubernetesFault``: a lasting fault with custom revert logic, like ``node-taint``; see ``reverts.py``.
 """
 
-from __future__ import annotations
-
 import re
 from collections.abc import Mapping
 from typing import ClassVar

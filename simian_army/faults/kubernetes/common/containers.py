@@ -1,7 +1,5 @@
 """Find the container that a fault affects, and check that it is suitable."""
 
-from __future__ import annotations
-
 from typing import Any
 
 from simian_army.core.model.entities import Fault, Json

@@ -1,7 +1,5 @@
 """Create an object for a fault, such as a pod or a NetworkPolicy, and delete it when the fault is reverted."""
 
-from __future__ import annotations
-
 from contextlib import suppress
 from typing import Any
 

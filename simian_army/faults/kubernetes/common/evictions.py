@@ -1,7 +1,5 @@
 """Evict pods from a node, and track the progress of the evictions."""
 
-from __future__ import annotations
-
 from collections import Counter
 from collections.abc import Sequence
 from datetime import datetime

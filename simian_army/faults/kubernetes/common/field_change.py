@@ -1,7 +1,5 @@
 """Change one field of an object, and restore it afterwards unless another writer has changed it in the meantime."""
 
-from __future__ import annotations
-
 from collections.abc import Iterable, Sequence
 from contextlib import suppress
 from typing import Any

@@ -5,8 +5,6 @@ release or server-side apply would then conflict with our field manager. To prev
 separate write that changes only ``managedFields``. That write does not make us the owner of any field.
 """
 
-from __future__ import annotations
-
 import copy
 from collections import Counter
 from collections.abc import Callable, Iterator, Sequence

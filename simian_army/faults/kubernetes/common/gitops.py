@@ -1,7 +1,5 @@
 """Detect which GitOps tool deploys an object, and warn if it would revert a field that a fault changes."""
 
-from __future__ import annotations
-
 from collections.abc import Iterable, Iterator, Mapping
 
 from simian_army.core.model.entities import Fault, Json

@@ -1,7 +1,5 @@
 """Compute the new value for one key of a ConfigMap or Secret from a fault's parameters."""
 
-from __future__ import annotations
-
 import base64
 import re
 from datetime import timedelta

@@ -4,8 +4,6 @@ kured annotates a node when it needs a reboot, which may be days before the rebo
 the lock on its DaemonSet. If it then finds the node cordoned, it relies on that cordon, and does not uncordon the node.
 """
 
-from __future__ import annotations
-
 from contextlib import suppress
 from datetime import datetime, timedelta
 from functools import cached_property

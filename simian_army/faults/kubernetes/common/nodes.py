@@ -1,7 +1,5 @@
 """Cordon and uncordon nodes, and prevent autoscalers from removing them while they are cordoned."""
 
-from __future__ import annotations
-
 from collections.abc import Mapping, Sequence
 from typing import Any
 

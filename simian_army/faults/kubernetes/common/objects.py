@@ -1,7 +1,5 @@
 """Read a fault's target, and get or set individual fields in its JSON."""
 
-from __future__ import annotations
-
 from collections.abc import Iterator, Sequence
 from typing import Any
 

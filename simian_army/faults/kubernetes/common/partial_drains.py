@@ -1,7 +1,5 @@
 """The base class of ``node-drain`` and ``zone-outage``, and the pods that a partial drain leaves unschedulable."""
 
-from __future__ import annotations
-
 from collections.abc import Callable, Collection, Sequence
 
 from simian_army.core.evidence.pass_criteria import PassCriteria

@@ -1,7 +1,5 @@
 """Select the pods that a fault affects, and read a pod's state."""
 
-from __future__ import annotations
-
 import re
 from collections.abc import Sequence
 from contextlib import suppress

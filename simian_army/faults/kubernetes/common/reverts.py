@@ -1,7 +1,5 @@
 """Revert a fault and remove the fault's mark from the target in a single write."""
 
-from __future__ import annotations
-
 from collections.abc import Callable
 
 from simian_army.core.model import marks

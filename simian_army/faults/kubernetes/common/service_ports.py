@@ -1,7 +1,5 @@
 """Resolve a Service's target ports, and determine which ones its proxy pods listen on."""
 
-from __future__ import annotations
-
 from collections.abc import Mapping, Sequence
 
 from simian_army.core.model.entities import Json

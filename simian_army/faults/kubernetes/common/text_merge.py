@@ -5,8 +5,6 @@ make the match unique. A merge by position, as in diff3, would restore a line to
 been swapped.
 """
 
-from __future__ import annotations
-
 from collections import Counter
 from collections.abc import Iterator, Sequence
 from difflib import SequenceMatcher

@@ -1,7 +1,5 @@
 """The ``container-crash`` fault: have the kernel kill a container's main process, without privileges."""
 
-from __future__ import annotations
-
 from collections.abc import Iterator
 from datetime import datetime, timedelta
 

@@ -1,7 +1,5 @@
 """Build the ephemeral container that runs the crash program."""
 
-from __future__ import annotations
-
 from datetime import datetime
 
 from simian_army.core.model.entities import Json

@@ -1,7 +1,5 @@
 """Read from a pod's status how far a crash has got."""
 
-from __future__ import annotations
-
 import re
 from collections.abc import Mapping
 from datetime import datetime

@@ -1,7 +1,5 @@
 """Base class for faults that route a Service's clients through proxy pods."""
 
-from __future__ import annotations
-
 from collections.abc import Callable, Iterable, Iterator, Sequence
 from contextlib import suppress
 from datetime import datetime

@@ -1,7 +1,5 @@
 """The ``dependency-latency`` fault: slow down the external host behind an ExternalName Service."""
 
-from __future__ import annotations
-
 import threading
 from collections.abc import Callable, Iterator, Sequence
 from typing import Any

@@ -14,8 +14,6 @@ Clients that leave no trace in the cluster go undetected, such as Azure load bal
 with ``service-name``.
 """
 
-from __future__ import annotations
-
 import json
 from collections.abc import Iterable, Iterator, Mapping, Sequence
 from typing import Any

@@ -1,7 +1,5 @@
 """Check that, under the NetworkPolicies, the proxy pods would neither cut a client off nor expose a restricted port."""
 
-from __future__ import annotations
-
 from collections.abc import Callable, Iterator, Sequence
 
 from simian_army.core.model.callers import callers_of

@@ -1,7 +1,5 @@
 """Evaluate NetworkPolicies: which peers they allow on a port, and whether those include a pod or another peer."""
 
-from __future__ import annotations
-
 import json
 from collections.abc import Sequence
 from ipaddress import IPv4Network, IPv6Network, ip_network

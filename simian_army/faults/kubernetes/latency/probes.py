@@ -4,8 +4,6 @@ For a Service this is an HTTP request, by default the one that its pods' readine
 *greeting*: the shortest message that the server responds to without authentication.
 """
 
-from __future__ import annotations
-
 import re
 import ssl
 from collections.abc import Callable, Iterator, Mapping, Sequence

@@ -1,7 +1,5 @@
 """Manifests for the proxy pods' Deployment and PodDisruptionBudget."""
 
-from __future__ import annotations
-
 from collections.abc import Mapping, Sequence
 from typing import Any
 

@@ -1,7 +1,5 @@
 """Manage a fault's proxy pods: start them, send them heartbeats, end the fault, and read their measurements."""
 
-from __future__ import annotations
-
 import threading
 from collections import defaultdict
 from collections.abc import Iterable, Iterator, Mapping, Sequence

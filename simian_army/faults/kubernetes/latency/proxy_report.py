@@ -1,7 +1,5 @@
 """Decide from the proxy pods' measurements whether a latency fault is working, and describe the result to the user."""
 
-from __future__ import annotations
-
 from collections.abc import Callable, Iterator, Mapping, Sequence
 from datetime import datetime, timedelta
 from typing import Any

@@ -1,7 +1,5 @@
 """The ``service-latency`` fault: slow down a Service by routing its traffic through unprivileged toxiproxy pods."""
 
-from __future__ import annotations
-
 from collections.abc import Callable, Iterator
 from contextlib import suppress
 from typing import Any

@@ -1,7 +1,5 @@
 """Refuse to put proxy pods in front of a Service if that could cause harm beyond the requested effect."""
 
-from __future__ import annotations
-
 from collections.abc import Iterator, Mapping, Sequence
 from contextlib import suppress
 

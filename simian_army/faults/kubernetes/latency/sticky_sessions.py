@@ -7,8 +7,6 @@ which forwards to any backend.
 how a gateway chooses a pod.
 """
 
-from __future__ import annotations
-
 from collections.abc import Iterator, Mapping, Sequence
 
 from simian_army.core.model.entities import Json

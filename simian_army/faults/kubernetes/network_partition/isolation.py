@@ -1,7 +1,5 @@
 """Build the NetworkPolicy that isolates a pod, and detect whether the cluster enforces it."""
 
-from __future__ import annotations
-
 import ipaddress
 from collections.abc import Iterator, Mapping, Sequence
 from contextlib import suppress

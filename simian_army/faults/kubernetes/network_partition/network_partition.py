@@ -1,7 +1,5 @@
 """The ``network-partition`` fault: cut a pod off completely, or only from certain pods or networks."""
 
-from __future__ import annotations
-
 from typing import Any
 
 from simian_army.core.evidence.pass_criteria import PassCriteria

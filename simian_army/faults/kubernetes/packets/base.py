@@ -1,7 +1,5 @@
 """Base class for faults that mark their target, and start an injector pod for each pod that they affect."""
 
-from __future__ import annotations
-
 from collections.abc import Mapping, Sequence
 from datetime import datetime, timedelta
 from itertools import filterfalse

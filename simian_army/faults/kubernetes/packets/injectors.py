@@ -1,7 +1,5 @@
 """Read and delete one fault's injector pods."""
 
-from __future__ import annotations
-
 from collections.abc import Mapping
 from contextlib import suppress
 

@@ -1,7 +1,5 @@
 """The manifest of an injector pod. The chart's admission policy rejects any more privileged one."""
 
-from __future__ import annotations
-
 import math
 from collections.abc import Mapping, Sequence
 from datetime import datetime

@@ -1,7 +1,5 @@
 """Decide from a workload's annotations whether it has promised to work without a port."""
 
-from __future__ import annotations
-
 from collections.abc import Mapping, Sequence
 
 from simian_army.core.model.entities import Json

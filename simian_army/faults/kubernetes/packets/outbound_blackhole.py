@@ -1,7 +1,5 @@
 """The ``outbound-blackhole`` fault: make one pod's dependencies on a port stop responding."""
 
-from __future__ import annotations
-
 from collections.abc import Iterator, Sequence
 from datetime import timedelta
 from ipaddress import ip_interface

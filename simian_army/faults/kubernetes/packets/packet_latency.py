@@ -1,7 +1,5 @@
 """The ``packet-latency`` fault: delay a Service's replies inside its own pods' network namespaces."""
 
-from __future__ import annotations
-
 from collections.abc import Sequence
 from datetime import datetime, timedelta
 

@@ -1,7 +1,5 @@
 """The ``pod-blackhole`` fault: drop a pod's packets, as if its node had just died."""
 
-from __future__ import annotations
-
 from datetime import timedelta
 
 from simian_army.core.evidence.pass_criteria import PassCriteria

@@ -1,7 +1,5 @@
 """Find the pods and Services on which a packet fault would miss its packets, or affect more than its target."""
 
-from __future__ import annotations
-
 from collections.abc import Sequence
 
 from simian_army.core.model.entities import Json

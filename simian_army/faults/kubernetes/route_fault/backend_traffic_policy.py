@@ -1,7 +1,5 @@
 """Support for injecting ``route-fault`` through an Envoy Gateway ``BackendTrafficPolicy``."""
 
-from __future__ import annotations
-
 from collections.abc import Collection, Iterator, Sequence
 from typing import Any, ClassVar
 

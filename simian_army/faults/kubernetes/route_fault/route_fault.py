@@ -1,7 +1,5 @@
 """The ``route-fault`` fault: make a service mesh or gateway delay requests or return errors."""
 
-from __future__ import annotations
-
 from collections.abc import Iterator, Mapping, Sequence
 from contextlib import suppress
 

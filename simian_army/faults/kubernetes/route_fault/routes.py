@@ -3,8 +3,6 @@
 ``virtual_service.py`` and ``backend_traffic_policy.py`` each implement it for one kind of resource.
 """
 
-from __future__ import annotations
-
 from collections.abc import Collection, Iterable, Iterator, Sequence
 from typing import Any, ClassVar
 

@@ -1,7 +1,5 @@
 """The HTTP routes of Istio's ``VirtualService``."""
 
-from __future__ import annotations
-
 from collections.abc import Collection, Sequence
 from collections.abc import Set as AbstractSet
 from typing import Any, ClassVar

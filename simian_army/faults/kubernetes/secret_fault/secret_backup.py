@@ -3,8 +3,6 @@
 The value is never stored anywhere else.
 """
 
-from __future__ import annotations
-
 import hashlib
 import hmac
 import re

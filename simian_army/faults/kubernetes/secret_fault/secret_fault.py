@@ -1,7 +1,5 @@
 """The ``secret-fault`` fault: change or remove one key of a Secret, backing up its value in another Secret."""
 
-from __future__ import annotations
-
 import base64
 import json
 

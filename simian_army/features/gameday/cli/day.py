@@ -1,7 +1,5 @@
 """``simian day``: send a command to a running game day, or watch it."""
 
-from __future__ import annotations
-
 from typing import Annotated
 
 import typer

@@ -1,7 +1,5 @@
 """``simian gameday``: run the steps in a game day file in order, and write a report."""
 
-from __future__ import annotations
-
 from concurrent.futures import FIRST_COMPLETED, Future, wait
 from contextlib import suppress
 from datetime import timedelta

@@ -3,8 +3,6 @@
 Progress is read from the ledger, so every terminal shows the same output.
 """
 
-from __future__ import annotations
-
 import sys
 import threading
 from collections.abc import Callable, Iterator, Sequence

@@ -3,8 +3,6 @@
 Show its progress, read the user's commands, and detect when the process running the game day has died.
 """
 
-from __future__ import annotations
-
 import os
 import select
 import sys

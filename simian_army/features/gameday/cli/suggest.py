@@ -1,7 +1,5 @@
 """``simian suggest``: generate a game day plan for one workload, or for a journey."""
 
-from __future__ import annotations
-
 from pathlib import Path
 from typing import Annotated
 

@@ -1,7 +1,5 @@
 """Build the agent's GameDay controller from the ``game_day_objects`` section."""
 
-from __future__ import annotations
-
 from collections.abc import Sequence
 from contextlib import nullcontext, suppress
 from functools import partial

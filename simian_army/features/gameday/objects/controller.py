@@ -3,8 +3,6 @@
 The objects have no webhook or finalizer, so they can be edited and deleted while the agent is down.
 """
 
-from __future__ import annotations
-
 import threading
 from collections import Counter, deque
 from collections.abc import Callable, Iterator

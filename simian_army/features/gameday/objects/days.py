@@ -3,8 +3,6 @@
 Each game day runs in its own thread, and only one can run in a namespace at a time.
 """
 
-from __future__ import annotations
-
 import logging
 import threading
 from collections.abc import Callable, Iterator

@@ -5,8 +5,6 @@ other namespaces. Ledger text is therefore reused only if it is known to concern
 the full details.
 """
 
-from __future__ import annotations
-
 from collections.abc import Collection, Iterator, Mapping
 
 from simian_army.app.guard_tables import GUARD_OPTIONS, GUARD_TEXTS

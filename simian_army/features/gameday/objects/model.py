@@ -1,7 +1,5 @@
 """The validated spec of a GameDay resource."""
 
-from __future__ import annotations
-
 from collections.abc import Mapping
 
 from simian_army.agent.game_day_steps import Step

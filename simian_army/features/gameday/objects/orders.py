@@ -5,8 +5,6 @@ effect only once, even if the annotation stays in place or a GitOps tool writes 
 spec, which is managed in Git.
 """
 
-from __future__ import annotations
-
 from hashlib import sha256
 
 from simian_army.app.day_locks import DayLocks

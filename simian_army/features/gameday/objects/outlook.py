@@ -1,7 +1,5 @@
 """Decide the next action for a GameDay object that is not running: do nothing, wait for its schedule, or start."""
 
-from __future__ import annotations
-
 from collections.abc import Callable
 from datetime import datetime, timedelta
 

@@ -3,8 +3,6 @@
 Each attempt has a unique key in the ledger, so it cannot be recorded twice.
 """
 
-from __future__ import annotations
-
 from contextlib import suppress
 from datetime import datetime, timedelta
 

@@ -1,7 +1,5 @@
 """Build a GameDay resource's status from the ledger."""
 
-from __future__ import annotations
-
 from collections.abc import Collection, Mapping
 from datetime import UTC, datetime
 from typing import Literal

@@ -1,7 +1,5 @@
 """Plan the tests of ``simian test --compose SERVICE``."""
 
-from __future__ import annotations
-
 import os
 from collections.abc import Iterator
 from contextlib import closing, contextmanager

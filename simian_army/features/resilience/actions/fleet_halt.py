@@ -1,7 +1,5 @@
 """Describe which of a fleet's guards apply to a personal test, which belongs to no fleet."""
 
-from __future__ import annotations
-
 from collections.abc import Iterator
 from contextlib import closing
 from typing import TYPE_CHECKING

@@ -1,7 +1,5 @@
 """Check the commands that ``--job`` and ``--login`` name."""
 
-from __future__ import annotations
-
 import shlex
 from collections.abc import Sequence
 from shutil import which

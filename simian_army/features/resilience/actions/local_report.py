@@ -1,7 +1,5 @@
 """Build the report of a test outside a cluster, which has no ledger to be read from."""
 
-from __future__ import annotations
-
 import subprocess
 from datetime import datetime
 from pathlib import Path

@@ -1,7 +1,5 @@
 """Test a service outside a cluster."""
 
-from __future__ import annotations
-
 import os
 import secrets
 import tempfile

@@ -1,7 +1,5 @@
 """Parse and validate the values of the options of ``simian test``."""
 
-from __future__ import annotations
-
 from collections.abc import Sequence
 
 from simian_army.core.model.resilience.names import TEST_POD

@@ -1,7 +1,5 @@
 """Plan the tests of ``simian test -- COMMAND``."""
 
-from __future__ import annotations
-
 import os
 import signal
 from collections.abc import Collection, Iterable, Iterator, Mapping, Sequence

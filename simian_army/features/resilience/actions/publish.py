@@ -1,7 +1,5 @@
 """Publish the summary of an attended test on its workload, with the credentials of the user who ran the test."""
 
-from __future__ import annotations
-
 from collections.abc import Sequence
 from contextlib import ExitStack, suppress
 from datetime import datetime

@@ -3,8 +3,6 @@
 It is printed for the user who ran the test, and never stored: a command's arguments may contain credentials.
 """
 
-from __future__ import annotations
-
 from collections.abc import Callable, Iterator, Mapping, Sequence
 
 from simian_army.core.model.resilience.experiments import Experiment

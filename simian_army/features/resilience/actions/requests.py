@@ -3,8 +3,6 @@
 No error quotes a body or a write's query values.
 """
 
-from __future__ import annotations
-
 import json
 import os
 import re

@@ -1,7 +1,5 @@
 """Complete the options that a user has typed, so that a test can run from them."""
 
-from __future__ import annotations
-
 from simian_army.core.model.resilience.experiments import START, STOP, STOP_BUSY
 from simian_army.core.model.resilience.names import DEPENDENCY, SHUTDOWN, STARTUP
 from simian_army.core.util.values import replace

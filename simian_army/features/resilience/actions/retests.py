@@ -1,7 +1,5 @@
 """Build the commands that can close a weakness."""
 
-from __future__ import annotations
-
 from collections.abc import Iterable, Iterator, Mapping, Sequence
 
 from simian_army.core.model.resilience.experiments import Conditions, Experiment

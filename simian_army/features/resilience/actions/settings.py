@@ -1,7 +1,5 @@
 """Read the settings and exemptions of a test outside a cluster."""
 
-from __future__ import annotations
-
 from collections.abc import Mapping
 from datetime import date
 from pathlib import Path

@@ -1,7 +1,5 @@
 """Accept the other ways in which people write the options of ``simian test``, or show them the corrected command."""
 
-from __future__ import annotations
-
 import re
 import shlex
 from itertools import takewhile

@@ -1,7 +1,5 @@
 """Find the weaknesses that an easier test has left open, and the ways to close them."""
 
-from __future__ import annotations
-
 from collections.abc import Iterator, Sequence
 from contextlib import ExitStack, suppress
 

@@ -1,7 +1,5 @@
 """Plan the tests of ``simian test --job``, for a process or a Compose service."""
 
-from __future__ import annotations
-
 import os
 from collections.abc import Callable
 

@@ -1,7 +1,5 @@
 """Run a workload's resilience tests through the agent, or in this process if no agent is running."""
 
-from __future__ import annotations
-
 import threading
 from collections.abc import Callable, Mapping
 from contextlib import suppress

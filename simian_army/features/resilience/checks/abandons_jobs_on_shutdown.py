@@ -1,7 +1,5 @@
 """The weakness ``abandons-jobs-on-shutdown``."""
 
-from __future__ import annotations
-
 from simian_army.core.model.resilience.names import SHUTDOWN
 from simian_army.features.resilience.planning.libraries import BULLMQ, CELERY, RQ
 from simian_army.features.resilience.verdicts.advice import Setting

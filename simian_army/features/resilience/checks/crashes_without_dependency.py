@@ -1,7 +1,5 @@
 """The weakness ``crashes-without-dependency``."""
 
-from __future__ import annotations
-
 from simian_army.core.model.resilience.names import DEPENDENCY
 from simian_army.core.model.resilience.nouns import Nouns
 from simian_army.core.util.values import replace

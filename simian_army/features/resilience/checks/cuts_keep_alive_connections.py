@@ -1,7 +1,5 @@
 """The weakness ``cuts-keep-alive-connections``."""
 
-from __future__ import annotations
-
 import math
 from itertools import pairwise
 

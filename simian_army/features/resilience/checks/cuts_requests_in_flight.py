@@ -1,7 +1,5 @@
 """The weakness ``cuts-requests-in-flight``."""
 
-from __future__ import annotations
-
 from collections.abc import Sequence
 
 from simian_army.core.model.resilience.names import SHUTDOWN

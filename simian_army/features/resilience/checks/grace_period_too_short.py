@@ -1,7 +1,5 @@
 """The weakness ``grace-period-too-short``."""
 
-from __future__ import annotations
-
 from simian_army.core.model.resilience.names import SHUTDOWN
 from simian_army.features.resilience.fixes import LongerGracePeriod
 from simian_army.features.resilience.observations.start_and_stop import Shutdown

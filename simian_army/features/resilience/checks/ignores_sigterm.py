@@ -1,7 +1,5 @@
 """The weakness ``ignores-sigterm``."""
 
-from __future__ import annotations
-
 from simian_army.core.model.resilience.names import SHUTDOWN
 from simian_army.features.resilience.observations.start_and_stop import Shutdown
 from simian_army.features.resilience.verdicts.check import Check, Verdict, failed, not_applicable, not_tested, passed

@@ -1,7 +1,5 @@
 """The weakness ``killed-while-starting``."""
 
-from __future__ import annotations
-
 from simian_army.core.model.resilience.names import STARTUP
 from simian_army.features.resilience.fixes import StartupProbe
 from simian_army.features.resilience.observations.start_and_stop import Startup

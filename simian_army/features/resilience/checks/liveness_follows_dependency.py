@@ -1,7 +1,5 @@
 """The weakness ``liveness-follows-dependency``."""
 
-from __future__ import annotations
-
 from simian_army.core.model.resilience.names import DEPENDENCY
 from simian_army.features.resilience.observations.outage import Outage, Trait
 from simian_army.features.resilience.verdicts.check import (

@@ -1,7 +1,5 @@
 """The weakness ``liveness-starved``."""
 
-from __future__ import annotations
-
 from simian_army.core.model.resilience.names import DEPENDENCY
 from simian_army.core.util.text import counted
 from simian_army.features.resilience.checks.liveness_follows_dependency import without_probe

@@ -1,7 +1,5 @@
 """The weakness ``prestop-hook-fails``."""
 
-from __future__ import annotations
-
 from simian_army.core.model.resilience.names import SHUTDOWN
 from simian_army.features.resilience.fixes import LOAD_BALANCERS, NativeSleep, sleep_for
 from simian_army.features.resilience.observations.start_and_stop import Shutdown

@@ -1,7 +1,5 @@
 """The weakness ``readiness-follows-dependency``."""
 
-from __future__ import annotations
-
 from simian_army.core.model.resilience.names import DEPENDENCY
 from simian_army.features.resilience.fixes import TcpProbe
 from simian_army.features.resilience.observations.outage import Outage, Trait

@@ -1,7 +1,5 @@
 """The weakness ``stops-consuming``."""
 
-from __future__ import annotations
-
 import math
 
 from simian_army.core.model.resilience.names import DEPENDENCY

@@ -1,7 +1,5 @@
 """Build the JSON document of ``simian test --json``."""
 
-from __future__ import annotations
-
 from datetime import date
 from typing import Any
 

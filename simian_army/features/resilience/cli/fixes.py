@@ -1,7 +1,5 @@
 """Print why each weakness matters, and how to fix or accept it."""
 
-from __future__ import annotations
-
 from collections.abc import Sequence
 from datetime import date
 from typing import NamedTuple

@@ -1,7 +1,5 @@
 """Print the progress and results of a resilience monkey's run, which may test several workloads at the same time."""
 
-from __future__ import annotations
-
 from collections.abc import Sequence
 from datetime import date
 

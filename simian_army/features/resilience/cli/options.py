@@ -3,8 +3,6 @@
 Each attribute fills the field of ``TestOptions`` that has its name. A group's docstring is its heading in ``--help``.
 """
 
-from __future__ import annotations
-
 from enum import StrEnum
 from pathlib import Path
 from typing import Annotated

@@ -1,7 +1,5 @@
 """Print the results of resilience tests while they run: only the essentials, or with every detail."""
 
-from __future__ import annotations
-
 from datetime import date
 from typing import Any
 

@@ -1,7 +1,5 @@
 """Show the progress of resilience tests: a status line with a clock on a terminal, and otherwise plain lines."""
 
-from __future__ import annotations
-
 from collections.abc import Iterator, Mapping
 from contextlib import contextmanager
 

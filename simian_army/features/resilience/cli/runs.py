@@ -1,7 +1,5 @@
 """Show a run of ``simian test`` as it happens, then print and save its results."""
 
-from __future__ import annotations
-
 import os
 from collections.abc import Sequence
 

@@ -1,7 +1,5 @@
 """Print the dependency table of resilience tests."""
 
-from __future__ import annotations
-
 from collections.abc import Iterator, Sequence
 
 from simian_army.core.model.resilience.dependency_facts import DependencyFacts

@@ -2,8 +2,6 @@
 
 # ruff: noqa: PT028 - the function is a command, not a pytest test
 
-from __future__ import annotations
-
 import sys
 from collections.abc import Mapping, Sequence
 from pathlib import Path

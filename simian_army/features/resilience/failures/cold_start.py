@@ -1,7 +1,5 @@
 """The dependency refuses connections while a replica starts. Unless that is restarted, the dependency returns."""
 
-from __future__ import annotations
-
 from simian_army.core.model.resilience.dependency_facts import AtStart, DependencyFacts
 from simian_army.core.model.resilience.settings import OUTAGE
 from simian_army.core.util.values import replace

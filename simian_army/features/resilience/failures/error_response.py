@@ -1,7 +1,5 @@
 """An HTTP dependency is down behind a load balancer, which answers every request with 503."""
 
-from __future__ import annotations
-
 import math
 from collections.abc import Iterator, Sequence
 from statistics import fmean

@@ -1,7 +1,5 @@
 """The dependency fails over silently: the connections of a full pool go dead, while new ones work."""
 
-from __future__ import annotations
-
 from simian_army.core.model.resilience.dependency_facts import SILENT_FAILOVER, Cell
 from simian_army.features.resilience.harness.messages import FAIL_OVER
 from simian_army.features.resilience.observations.outage import Outage, Trait

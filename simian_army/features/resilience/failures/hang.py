@@ -1,7 +1,5 @@
 """The dependency is frozen: its host accepts connections and data, but the server reads and answers nothing."""
 
-from __future__ import annotations
-
 from simian_army.core.model.resilience.dependency_facts import Column
 from simian_army.features.resilience.harness.messages import HANG
 from simian_army.features.resilience.observations.outage import Outage, Trait

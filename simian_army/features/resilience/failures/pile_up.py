@@ -1,7 +1,5 @@
 """The dependency freezes under a full pool, while requests keep arriving and pile up."""
 
-from __future__ import annotations
-
 from simian_army.core.model.resilience.dependency_facts import Cell
 from simian_army.features.resilience.failures import hang
 from simian_army.features.resilience.harness.messages import HANG

@@ -1,7 +1,5 @@
 """The dependency is down, and its host refuses connections."""
 
-from __future__ import annotations
-
 import math
 
 from simian_army.core.model.resilience.dependency_facts import Column, DependencyFacts

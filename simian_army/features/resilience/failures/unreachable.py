@@ -1,7 +1,5 @@
 """The dependency's host is unreachable: open connections go dead, and new ones get no response."""
 
-from __future__ import annotations
-
 from simian_army.core.model.resilience.dependency_facts import Column
 from simian_army.features.resilience.failures.hang import SHORTEST_HANG, has_settled
 from simian_army.features.resilience.harness.messages import UNREACHABLE

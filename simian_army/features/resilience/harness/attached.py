@@ -4,7 +4,7 @@ The first line is the ``Spec``, and the second the ``Probing``. Each further lin
 output, a ``Health`` precedes each ``Tick``.
 """
 
-from __future__ import annotations
+from __future__ import annotations  # noqa: TID251
 
 import asyncio
 import json

@@ -1,6 +1,6 @@
 """Fill the application's connection pool with concurrent requests, while the dependency's replies are delayed."""
 
-from __future__ import annotations
+from __future__ import annotations  # noqa: TID251
 
 import asyncio
 import itertools

@@ -1,6 +1,6 @@
 """The HTTP client that sends requests to the application and measures them."""
 
-from __future__ import annotations
+from __future__ import annotations  # noqa: TID251
 
 import asyncio
 import contextlib

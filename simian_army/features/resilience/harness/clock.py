@@ -1,6 +1,6 @@
 """The harness's clock. Call it as ``clock.now()``, so that a simulation can replace it."""
 
-from __future__ import annotations
+from __future__ import annotations  # noqa: TID251
 
 import asyncio
 import time

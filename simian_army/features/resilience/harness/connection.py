@@ -1,6 +1,6 @@
 """One connection from the application to the proxy: how it is relayed, and the ways in which it can break."""
 
-from __future__ import annotations
+from __future__ import annotations  # noqa: TID251
 
 import asyncio
 import contextlib

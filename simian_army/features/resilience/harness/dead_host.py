@@ -1,6 +1,6 @@
 """Imitate a dead host without privileges, by making the kernel discard a socket's incoming packets."""
 
-from __future__ import annotations
+from __future__ import annotations  # noqa: TID251
 
 import contextlib
 import functools

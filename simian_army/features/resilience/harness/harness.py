@@ -1,6 +1,6 @@
 """Carry out an experiment's steps with the client and the proxy, and report the measurements."""
 
-from __future__ import annotations
+from __future__ import annotations  # noqa: TID251
 
 import asyncio
 import json

@@ -1,6 +1,6 @@
 """Read the connections of the pod's network namespace from the kernel."""
 
-from __future__ import annotations
+from __future__ import annotations  # noqa: TID251
 
 import contextlib
 import functools

@@ -1,6 +1,6 @@
 """The entry point of the sidecar container."""
 
-from __future__ import annotations
+from __future__ import annotations  # noqa: TID251
 
 import asyncio
 import asyncio.sslproto

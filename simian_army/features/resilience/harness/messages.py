@@ -1,6 +1,6 @@
 """The sidecar's configuration, instructions and reports. Times are Unix times, and durations are in seconds."""
 
-from __future__ import annotations
+from __future__ import annotations  # noqa: TID251
 
 import json
 from collections.abc import Sequence

@@ -1,6 +1,6 @@
 """Produce the bytes of each request. Every request passes through here, so no write escapes the count."""
 
-from __future__ import annotations
+from __future__ import annotations  # noqa: TID251
 
 import binascii
 import itertools

@@ -1,6 +1,6 @@
 """Probe a process or a container as the kubelet would, with the sidecar's HTTP client. Durations are in seconds."""
 
-from __future__ import annotations
+from __future__ import annotations  # noqa: TID251
 
 import asyncio
 from collections.abc import AsyncIterator, Mapping, Sequence

@@ -1,6 +1,6 @@
 """The proxy between the application and one dependency."""
 
-from __future__ import annotations
+from __future__ import annotations  # noqa: TID251
 
 import asyncio
 import functools

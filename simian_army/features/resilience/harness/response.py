@@ -3,7 +3,7 @@
 ``http.client`` would need a thread per request, and a stock image has no other parser.
 """
 
-from __future__ import annotations
+from __future__ import annotations  # noqa: TID251
 
 import asyncio
 import contextlib

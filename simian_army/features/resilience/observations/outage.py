@@ -1,7 +1,5 @@
 """The observations of one experiment in which a dependency fails. Durations are in seconds."""
 
-from __future__ import annotations
-
 from collections.abc import Mapping, Sequence
 from enum import Flag, auto
 

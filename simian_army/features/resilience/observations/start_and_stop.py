@@ -3,8 +3,6 @@
 Times are Unix times on the replica's clock, and durations are in seconds.
 """
 
-from __future__ import annotations
-
 from collections.abc import Sequence
 
 from simian_army.core.model.resilience.nouns import POD, Nouns

@@ -3,8 +3,6 @@
 Times are Unix times on the replica's clock, and durations are in seconds.
 """
 
-from __future__ import annotations
-
 from bisect import bisect_left
 from collections.abc import Sequence
 from http import HTTPStatus

@@ -1,7 +1,5 @@
 """The routes that a test requests, and what can be read from a list of requests. Durations are in seconds."""
 
-from __future__ import annotations
-
 from collections import Counter
 from collections.abc import Iterable, Sequence
 from itertools import takewhile

@@ -1,7 +1,5 @@
 """How a service uses one dependency, which every experiment on that dependency needs to know."""
 
-from __future__ import annotations
-
 from collections.abc import Sequence
 
 from simian_army.core.model.resilience.nouns import POD, Nouns

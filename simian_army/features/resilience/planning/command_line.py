@@ -1,7 +1,5 @@
 """Print a test's options as the command that runs it, without credentials."""
 
-from __future__ import annotations
-
 import re
 import shlex
 from collections.abc import Iterator, Mapping, Sequence

@@ -1,7 +1,5 @@
 """The protocol by which an attended run finds more to test while it runs, and the notes about what it has found."""
 
-from __future__ import annotations
-
 from collections.abc import Iterable, Mapping, Sequence
 from typing import NamedTuple, Protocol
 

@@ -1,7 +1,5 @@
 """The protocol between a worker's procedures and the user's job command. Durations are in seconds."""
 
-from __future__ import annotations
-
 from typing import Protocol
 
 from simian_army.core.util.values import Value

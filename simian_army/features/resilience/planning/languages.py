@@ -1,7 +1,5 @@
 """Infer a service's programming language, so that advice can leave out the libraries of other languages."""
 
-from __future__ import annotations
-
 from collections.abc import Iterable, Mapping
 from pathlib import PurePosixPath
 from typing import Literal

@@ -1,7 +1,5 @@
 """The libraries that our advice covers, and the package names by which a project's manifests list them."""
 
-from __future__ import annotations
-
 from simian_army.core.util.values import Value
 from simian_army.features.resilience.planning.languages import Language
 from simian_army.features.resilience.planning.software import (

@@ -4,8 +4,6 @@ A new option is a field here, and an attribute in ``features/resilience/cli/opti
 also an entry in ``parameters.py``. Printed commands repeat it automatically.
 """
 
-from __future__ import annotations
-
 from collections.abc import Mapping, Sequence
 from datetime import timedelta
 from pathlib import Path

@@ -3,8 +3,6 @@
 The result only narrows the advice, so a manifest that cannot be read is skipped.
 """
 
-from __future__ import annotations
-
 import re
 from collections.abc import Iterator, Mapping
 from contextlib import suppress

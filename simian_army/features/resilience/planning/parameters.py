@@ -3,8 +3,6 @@
 The keys are released: configurations, ledgers and requests to an agent contain them.
 """
 
-from __future__ import annotations
-
 from collections.abc import Mapping
 from typing import Any
 

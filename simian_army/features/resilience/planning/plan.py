@@ -1,7 +1,5 @@
 """The tests planned for one service, and how long they should take. Durations are in seconds."""
 
-from __future__ import annotations
-
 from collections.abc import Iterable, Iterator, Mapping, Sequence
 from typing import Literal
 

@@ -1,7 +1,5 @@
 """Record which resilience tests the user asked for, so that a stored report can show whether it is complete."""
 
-from __future__ import annotations
-
 from collections.abc import Iterable, Sequence
 
 from simian_army.core.model.resilience.experiments import START, STOP, STOP_BUSY

@@ -1,7 +1,5 @@
 """Recognise a dependency's software from its URL's scheme or its port."""
 
-from __future__ import annotations
-
 import re
 from collections.abc import Collection
 

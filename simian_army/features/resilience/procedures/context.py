@@ -1,7 +1,5 @@
 """Start replicas for the procedures, and wait until they serve requests. Durations are in seconds."""
 
-from __future__ import annotations
-
 import math
 from collections.abc import Callable, Iterator, Sequence
 from contextlib import contextmanager, suppress

@@ -4,8 +4,6 @@ Experiments that send one request at a time share a replica for as long as it re
 breaks down, that is recorded, and the experiment is repeated on a fresh one.
 """
 
-from __future__ import annotations
-
 from collections.abc import Collection, Iterator, Mapping, Sequence
 from functools import partial
 

@@ -4,8 +4,6 @@ A route rejects requests if its credentials have expired, but also if its sessio
 can tell the two apart.
 """
 
-from __future__ import annotations
-
 from collections.abc import Callable, Iterator
 
 from simian_army.core.model.resilience.experiments import START

@@ -3,8 +3,6 @@
 Durations are in seconds.
 """
 
-from __future__ import annotations
-
 import math
 from collections.abc import Callable, Sequence
 from contextlib import AbstractContextManager, ExitStack

@@ -1,7 +1,5 @@
 """The procedures that consist of one experiment: a start, and a stop."""
 
-from __future__ import annotations
-
 from collections.abc import Collection, Iterator, Sequence
 
 from simian_army.core.model.resilience.experiments import START, Conditions, Experiment

@@ -1,7 +1,5 @@
 """Hold a dependency in one state, and wait while the replica's timeline grows. Durations are in seconds."""
 
-from __future__ import annotations
-
 from collections.abc import Callable
 
 from simian_army.features.resilience.harness.messages import Step

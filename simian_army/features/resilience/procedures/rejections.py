@@ -1,7 +1,5 @@
 """Suggest what to change if a service rejects every test request in the same way."""
 
-from __future__ import annotations
-
 import shlex
 from collections.abc import Sequence
 from http import HTTPStatus

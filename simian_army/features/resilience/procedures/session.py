@@ -3,8 +3,6 @@
 Durations are in seconds.
 """
 
-from __future__ import annotations
-
 from collections.abc import Sequence
 from http import HTTPStatus
 from itertools import takewhile

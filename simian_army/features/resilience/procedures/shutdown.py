@@ -1,7 +1,5 @@
 """Stop a replica under requests, as a rolling restart does. Durations are in seconds."""
 
-from __future__ import annotations
-
 import math
 from collections.abc import Iterator, Sequence
 from functools import partial

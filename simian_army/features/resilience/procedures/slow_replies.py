@@ -3,8 +3,6 @@
 Durations are in seconds.
 """
 
-from __future__ import annotations
-
 from collections.abc import Callable, Sequence
 
 from simian_army.core.util.values import Value, replace

@@ -1,7 +1,5 @@
 """Start a replica under requests."""
 
-from __future__ import annotations
-
 from collections.abc import Iterator
 
 from simian_army.features.resilience.fixes import Fix, StartupProbe

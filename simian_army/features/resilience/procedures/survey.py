@@ -1,7 +1,5 @@
 """Find out which routes of a healthy replica use a dependency. Durations are in seconds."""
 
-from __future__ import annotations
-
 from simian_army.core.util.values import Value
 from simian_army.features.resilience.harness.messages import Request, Step
 from simian_army.features.resilience.observations.timeline import SLOW, Period

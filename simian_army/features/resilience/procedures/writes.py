@@ -3,8 +3,6 @@
 Each sidecar enforces an allowance. The next replica gets the remainder only when the previous count is final.
 """
 
-from __future__ import annotations
-
 from collections.abc import Sequence
 from http import HTTPStatus
 from typing import NoReturn

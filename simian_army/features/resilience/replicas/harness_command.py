@@ -1,7 +1,5 @@
 """The command that runs the harness on a stock Python image. Anyone who audits the pod can read its source."""
 
-from __future__ import annotations
-
 from importlib.resources import files
 
 PYTHON = ("python3", "-I", "-S", "-c")

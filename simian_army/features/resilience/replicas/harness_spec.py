@@ -1,7 +1,5 @@
 """Build the sidecar's configuration, which is the same for every kind of replica."""
 
-from __future__ import annotations
-
 import json
 from base64 import b64encode
 from collections.abc import Mapping, Sequence

@@ -1,7 +1,5 @@
 """Arrange a workload's test results for a reader: one row per check, and an explanation of each weakness."""
 
-from __future__ import annotations
-
 import re
 from collections import Counter
 from collections.abc import Callable, Iterator, Mapping, Sequence

@@ -1,7 +1,5 @@
 """Explain the headings and the words that a dependency table uses."""
 
-from __future__ import annotations
-
 from collections.abc import Mapping, Sequence
 
 from simian_army.core.model.resilience.dependency_facts import DependencyFacts

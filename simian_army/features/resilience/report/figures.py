@@ -1,7 +1,5 @@
 """Lay out the plots of a test's requests. Horizontal positions are percentages, so a plot fits any screen."""
 
-from __future__ import annotations
-
 import math
 from collections.abc import Iterator, Mapping, Sequence
 from itertools import count

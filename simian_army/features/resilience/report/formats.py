@@ -1,7 +1,5 @@
 """Render a report that may have the results of resilience tests."""
 
-from __future__ import annotations
-
 from simian_army.report.formats import Format, render
 from simian_army.report.model import PeriodReport, Report
 

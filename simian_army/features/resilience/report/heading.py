@@ -1,7 +1,5 @@
 """The facts that open and close a report of resilience tests, in every format."""
 
-from __future__ import annotations
-
 from collections.abc import Mapping, Sequence
 from datetime import UTC, date, datetime
 

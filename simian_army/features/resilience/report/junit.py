@@ -1,7 +1,5 @@
 """Write the results of resilience tests as JUnit XML, with a test case for each check."""
 
-from __future__ import annotations
-
 from collections.abc import Iterator
 
 from simian_army.core.util.values import replace

@@ -1,7 +1,5 @@
 """Write the results of resilience tests as Markdown, with the same rows as the HTML page."""
 
-from __future__ import annotations
-
 import re
 from collections.abc import Iterator, Sequence
 

@@ -1,7 +1,5 @@
 """Write the results of resilience tests as one self-contained HTML page."""
 
-from __future__ import annotations
-
 from collections.abc import Mapping
 
 from simian_army.features.resilience.report import dependency_legend, heading

@@ -1,7 +1,5 @@
 """The experiments of one test, with their outcomes so far."""
 
-from __future__ import annotations
-
 from collections.abc import Iterable, Sequence
 
 from msgspec import Struct, field

@@ -1,7 +1,5 @@
 """Carry out one experiment, and repeat it if a finding needs confirming."""
 
-from __future__ import annotations
-
 from collections.abc import Collection, Iterator, Sequence
 from contextlib import suppress
 from typing import Protocol

@@ -1,7 +1,5 @@
 """End a run at its first weakness, as ``--fail-fast`` requests."""
 
-from __future__ import annotations
-
 from collections.abc import Mapping
 
 from simian_army.core.model.resilience.model import ResilienceReport

@@ -1,7 +1,5 @@
 """Try the fix for each weakness, by repeating the experiments that showed it on a changed replica."""
 
-from __future__ import annotations
-
 from collections.abc import Collection, Iterator, Sequence
 
 from simian_army.core.model.resilience.experiments import START, Experiment

@@ -1,7 +1,5 @@
 """Keep the effects of our own faults out of the test results. Durations are in seconds."""
 
-from __future__ import annotations
-
 from collections.abc import Callable, Iterator
 from contextlib import contextmanager, suppress
 

@@ -5,8 +5,6 @@ later is still seen. Whatever the other replicas could explain stays pending, an
 For a failure to recover, the runner needs only the short control.
 """
 
-from __future__ import annotations
-
 import threading
 from collections import deque
 from collections.abc import Callable, Iterator, Mapping, Sequence

@@ -1,7 +1,5 @@
 """Let several replicas run side by side, but start them one after another, since each may migrate a database."""
 
-from __future__ import annotations
-
 import threading
 from collections.abc import Callable, Iterator, Sequence
 from contextlib import AbstractContextManager, ExitStack, contextmanager

@@ -3,8 +3,6 @@
 Times are Unix times on the replica's clock, and durations are in seconds.
 """
 
-from __future__ import annotations
-
 import math
 from collections import defaultdict
 from collections.abc import Iterator, Mapping, Sequence

@@ -1,7 +1,5 @@
 """Number a run's experiments, and estimate the time that is left. Durations are in seconds."""
 
-from __future__ import annotations
-
 import math
 from collections.abc import Sequence
 

@@ -1,7 +1,5 @@
 """Add results, plots and notes to a report, along with the paths and dependencies that the replicas have revealed."""
 
-from __future__ import annotations
-
 from collections.abc import Iterator, Sequence
 
 from msgspec import Struct, field

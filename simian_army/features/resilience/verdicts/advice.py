@@ -1,7 +1,5 @@
 """Advice on a weakness, with the library settings that fit a service."""
 
-from __future__ import annotations
-
 from collections.abc import Collection, Sequence
 
 from simian_army.core.util.values import Value

@@ -1,7 +1,5 @@
 """The types with which a file in ``checks/`` describes one weakness."""
 
-from __future__ import annotations
-
 from collections.abc import Callable, Collection, Iterable
 from typing import Literal
 

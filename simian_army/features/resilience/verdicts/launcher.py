@@ -1,7 +1,5 @@
 """The finding for a launcher that hides how its server shuts down."""
 
-from __future__ import annotations
-
 from collections.abc import Iterable
 
 from simian_army.core.util.values import replace

@@ -1,7 +1,5 @@
 """Find the behaviour that a user should know about, but may have intended. It fails no test."""
 
-from __future__ import annotations
-
 from collections.abc import Iterator, Sequence
 
 from simian_army.core.model.resilience.model import ResilienceWarning

@@ -1,7 +1,5 @@
 """Start healthy workers, and show that the job command depends on them. Durations are in seconds."""
 
-from __future__ import annotations
-
 from collections.abc import Sequence
 
 from simian_army.core.util.values import Value

@@ -3,8 +3,6 @@
 There is no hang: the proxy ends one with a reset, which breaks workers that survive a real freeze.
 """
 
-from __future__ import annotations
-
 from collections.abc import Mapping
 
 from simian_army.core.model.resilience.dependency_facts import SILENT_FAILOVER, Column

@@ -1,7 +1,5 @@
 """The observations of a worker's experiments, and its rows of the dependency table. Durations are in seconds."""
 
-from __future__ import annotations
-
 from collections.abc import Sequence
 from typing import Literal
 

@@ -1,7 +1,5 @@
 """Let a dependency fail under a worker, and see whether it completes new jobs afterwards. Durations are in seconds."""
 
-from __future__ import annotations
-
 from collections.abc import Iterator, Sequence
 
 from simian_army.core.model.resilience.experiments import Experiment

@@ -1,7 +1,5 @@
 """Turn the plan for a process or a Compose service into a worker's. Durations are in seconds."""
 
-from __future__ import annotations
-
 from collections.abc import Mapping
 from datetime import timedelta
 

@@ -1,7 +1,5 @@
 """Plan the experiments of a worker's test, and carry them out."""
 
-from __future__ import annotations
-
 from collections.abc import Collection, Iterator, Sequence
 from contextlib import closing
 

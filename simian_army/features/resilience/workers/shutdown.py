@@ -1,7 +1,5 @@
 """Stop a worker in the middle of a job, and follow that job. Durations are in seconds."""
 
-from __future__ import annotations
-
 from functools import partial
 
 from simian_army.features.resilience.planning.jobs import Job, is_done

@@ -1,7 +1,5 @@
 """``why`` and ``audit --target`` for a user who may not exec. They show the namespace's summary."""
 
-from __future__ import annotations
-
 from collections.abc import Iterator, Mapping, Sequence
 from datetime import datetime
 from typing import Any

@@ -1,7 +1,5 @@
 """Print a namespace's summary. Every sentence and command is built here, and only validated names are copied."""
 
-from __future__ import annotations
-
 from collections.abc import Sequence
 from datetime import datetime
 from typing import Any, NamedTuple

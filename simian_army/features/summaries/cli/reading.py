@@ -1,7 +1,5 @@
 """Read the summaries that agents publish in a namespace. Tenants can edit them, so they are untrusted."""
 
-from __future__ import annotations
-
 import json
 from datetime import datetime
 

@@ -3,8 +3,6 @@
 For an action that is not listed here, the worst case is assumed.
 """
 
-from __future__ import annotations
-
 import json
 import re
 from collections.abc import Mapping

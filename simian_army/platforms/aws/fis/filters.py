@@ -3,8 +3,6 @@
 When in doubt, a resource is assumed to match.
 """
 
-from __future__ import annotations
-
 from collections.abc import Iterator, Mapping, Sequence
 
 from simian_army.core.model.entities import Json

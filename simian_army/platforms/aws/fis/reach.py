@@ -1,7 +1,5 @@
 """Find the resources that an AWS FIS experiment may target, and everything that runs on them."""
 
-from __future__ import annotations
-
 import json
 from collections.abc import Callable, Iterable, Iterator, Mapping, Sequence
 from typing import Any

@@ -3,8 +3,6 @@
 FIS copies these parts into every experiment that it starts, so the same models also parse experiments.
 """
 
-from __future__ import annotations
-
 import hashlib
 from collections.abc import Iterator, Mapping, Sequence
 from datetime import UTC, datetime, timedelta

@@ -3,8 +3,6 @@
 Each module subclasses ``base.Resources`` for its kind of resource.
 """
 
-from __future__ import annotations
-
 from collections.abc import Mapping
 
 from simian_army.platforms.aws.resources.base import Resources

@@ -1,7 +1,5 @@
 """The interface for a kind of AWS resource: how to find, read and tag it, and how to check its health."""
 
-from __future__ import annotations
-
 from abc import ABC, abstractmethod
 from collections.abc import Iterable, Mapping
 from typing import TYPE_CHECKING, Any, ClassVar

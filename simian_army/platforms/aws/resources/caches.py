@@ -1,7 +1,5 @@
 """ElastiCache replication groups (the caches that can have replicas), with or without cluster mode."""
 
-from __future__ import annotations
-
 from collections.abc import Iterator, Mapping, Sequence
 from typing import TYPE_CHECKING, Any, ClassVar
 

@@ -1,7 +1,5 @@
 """EKS clusters as seen through the AWS API. Their Kubernetes API servers are never contacted."""
 
-from __future__ import annotations
-
 from collections.abc import Iterator, Mapping
 from datetime import UTC, datetime
 from typing import TYPE_CHECKING, Any, ClassVar

@@ -3,8 +3,6 @@
 Each target is named after its template ID, and is in a group of its own.
 """
 
-from __future__ import annotations
-
 from collections.abc import Iterator, Mapping
 from typing import TYPE_CHECKING, Any, ClassVar
 

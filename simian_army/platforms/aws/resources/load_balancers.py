@@ -1,7 +1,5 @@
 """Application and Network Load Balancers, and the target groups that they send requests to."""
 
-from __future__ import annotations
-
 from collections.abc import Iterator, Mapping, Sequence
 from typing import TYPE_CHECKING, Any, ClassVar
 

@@ -1,7 +1,5 @@
 """Find ECS services, so that conformity rules can check them. Each becomes a target named ``CLUSTER/SERVICE``."""
 
-from __future__ import annotations
-
 from collections.abc import Iterator, Mapping
 from typing import TYPE_CHECKING, Any, ClassVar
 

@@ -1,7 +1,5 @@
 """Find ECS tasks. Each becomes a target named ``CLUSTER/SERVICE/ID``, and the tasks of one service form a group."""
 
-from __future__ import annotations
-
 from collections.abc import Iterator, Mapping, Sequence
 from typing import TYPE_CHECKING, Any, ClassVar
 

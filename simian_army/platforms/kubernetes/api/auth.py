@@ -7,8 +7,6 @@ tests/platforms/kubernetes/test_credentials.py checks that this module and the o
 that both support.
 """
 
-from __future__ import annotations
-
 import os
 from base64 import b64decode
 from collections.abc import Callable, Mapping

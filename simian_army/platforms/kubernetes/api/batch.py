@@ -1,7 +1,5 @@
 """Bulk operations on Kubernetes objects: list many at once, and send patches and evictions in parallel."""
 
-from __future__ import annotations
-
 from collections.abc import Callable, Sequence
 from concurrent.futures import ThreadPoolExecutor
 from contextvars import copy_context

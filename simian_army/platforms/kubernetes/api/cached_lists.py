@@ -1,7 +1,5 @@
 """List the objects that use a Service, such as Ingresses. Lists are cached briefly, because many checks need them."""
 
-from __future__ import annotations
-
 import threading
 from collections.abc import Sequence
 from typing import Any

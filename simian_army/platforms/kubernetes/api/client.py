@@ -1,7 +1,5 @@
 """Send requests to the API server. Every request has a timeout; reads are retried, and writes are sent once."""
 
-from __future__ import annotations
-
 import threading
 from collections.abc import Callable, Hashable, Iterator
 from dataclasses import dataclass, field

@@ -1,7 +1,5 @@
 """Open a session with one API server, using its TLS settings and proxy."""
 
-from __future__ import annotations
-
 import hashlib
 import ssl
 from collections.abc import Callable, Iterator

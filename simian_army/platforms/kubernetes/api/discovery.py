@@ -1,7 +1,5 @@
 """Use the discovery API to look up a kind's API path from its name."""
 
-from __future__ import annotations
-
 import threading
 from typing import Any
 from urllib.parse import quote

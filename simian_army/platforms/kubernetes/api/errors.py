@@ -1,7 +1,5 @@
 """Translate the API server's error responses into Simian Army exceptions."""
 
-from __future__ import annotations
-
 import re
 from collections.abc import Callable
 from typing import Any

@@ -1,7 +1,5 @@
 """Run a command in a container over a websocket, and wait until it exits or times out."""
 
-from __future__ import annotations
-
 import json
 from collections.abc import Mapping, Sequence
 from contextlib import ExitStack

@@ -1,7 +1,5 @@
 """Get credentials from a kubeconfig's exec plugin, as kubectl does."""
 
-from __future__ import annotations
-
 import os
 import signal
 import subprocess

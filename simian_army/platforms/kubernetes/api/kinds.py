@@ -1,7 +1,5 @@
 """The kinds of Kubernetes object that we use, and their paths on the API server."""
 
-from __future__ import annotations
-
 from urllib.parse import quote
 
 from simian_army.core.model.entities import Json

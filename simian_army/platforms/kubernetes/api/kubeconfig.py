@@ -1,7 +1,5 @@
 """Read a context from kubeconfig files, merging them the way kubectl does."""
 
-from __future__ import annotations
-
 from collections.abc import Iterator, Sequence
 from pathlib import Path
 from typing import Any

@@ -1,7 +1,5 @@
 """List Kubernetes objects with pagination, and look up objects' metadata by name or owner reference."""
 
-from __future__ import annotations
-
 import threading
 from collections.abc import Callable, Hashable, Iterable, Mapping, Sequence
 from concurrent.futures import Future, ThreadPoolExecutor

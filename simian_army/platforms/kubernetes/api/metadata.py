@@ -1,7 +1,5 @@
 """Parse the metadata of Kubernetes objects. If one object in a list is malformed, the others are still parsed."""
 
-from __future__ import annotations
-
 from datetime import datetime
 from functools import cache
 from typing import Annotated, Any, TypedDict

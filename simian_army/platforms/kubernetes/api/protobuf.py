@@ -4,8 +4,6 @@ Only the fields that Simian Army needs are decoded. In particular, the decoder s
 most of a response.
 """
 
-from __future__ import annotations
-
 from collections.abc import Iterable, Iterator, Sequence
 from datetime import UTC, datetime, timedelta
 from functools import cache

@@ -1,7 +1,5 @@
 """Describe one request to the API server: as a ``Call`` in Kubernetes terms, and as a ``Message`` in HTTP terms."""
 
-from __future__ import annotations
-
 from collections.abc import Sequence
 from typing import Any
 from urllib.parse import urlencode

@@ -1,7 +1,5 @@
 """The settings for one Kubernetes cluster."""
 
-from __future__ import annotations
-
 import os
 from collections.abc import Mapping
 from contextlib import suppress

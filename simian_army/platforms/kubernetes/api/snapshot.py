@@ -1,7 +1,5 @@
 """A client for commands that only read, which lists a kind once instead of fetching its objects one by one."""
 
-from __future__ import annotations
-
 import threading
 import zlib
 from collections import defaultdict

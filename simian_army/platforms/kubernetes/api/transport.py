@@ -4,8 +4,6 @@ The client's models are not used, because they take seconds to decode 10,000 pod
 0.25 s and 18 MB, so only ``open_session`` imports it.
 """
 
-from __future__ import annotations
-
 import logging
 import re
 import socket

@@ -5,8 +5,6 @@ The result is used only if the server confirms at the end that nothing is missin
 that confirmation does not arrive, if the history has expired (410), or if watching is forbidden.
 """
 
-from __future__ import annotations
-
 from collections.abc import Callable, Collection, Generator
 from concurrent.futures import wait
 from dataclasses import dataclass, field

@@ -1,7 +1,5 @@
 """Grade the evidence that a pod calls a Service: ``REDIS_HOST=redis`` is an address, ``STORE=redis`` only a word."""
 
-from __future__ import annotations
-
 import re
 from collections.abc import Collection, Iterable, Iterator, Mapping
 from functools import lru_cache

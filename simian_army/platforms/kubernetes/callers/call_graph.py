@@ -1,7 +1,5 @@
 """Follow the calls to a Service backwards: to its callers, their Services, and those Services' callers."""
 
-from __future__ import annotations
-
 from collections import defaultdict, deque
 from collections.abc import Callable, Collection, Iterable, Iterator, Mapping, Sequence
 

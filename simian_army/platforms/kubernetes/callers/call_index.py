@@ -1,7 +1,5 @@
 """List the workloads in the configured namespaces, and index them by the Services that their manifests refer to."""
 
-from __future__ import annotations
-
 from collections import Counter, defaultdict
 from collections.abc import Collection, Iterable, Iterator, Mapping, Sequence
 from typing import Any, TypedDict

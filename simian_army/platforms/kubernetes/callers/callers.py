@@ -1,7 +1,5 @@
 """Find the callers of Services: the workloads that refer to them by name."""
 
-from __future__ import annotations
-
 import threading
 from collections import defaultdict
 from collections.abc import Callable, Iterator, Mapping, Sequence

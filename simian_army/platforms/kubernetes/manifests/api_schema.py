@@ -3,8 +3,6 @@
 The schema comes from the official client's models, which take a second to load.
 """
 
-from __future__ import annotations
-
 import re
 from collections.abc import Iterator, Mapping
 from difflib import get_close_matches

@@ -3,8 +3,6 @@
 Objects appear as they would after being applied to a cluster and reconciled by its controllers.
 """
 
-from __future__ import annotations
-
 from collections import Counter
 from collections.abc import Iterator, Mapping, Sequence
 

@@ -1,7 +1,5 @@
 """Find targets in manifest files instead of a cluster, by serving list requests from the objects in those files."""
 
-from __future__ import annotations
-
 from collections import Counter
 from collections.abc import Hashable, Iterator, Sequence
 from dataclasses import replace

@@ -1,7 +1,5 @@
 """Fill in an object's spec with the defaults that the API server would apply at creation."""
 
-from __future__ import annotations
-
 from collections.abc import Callable, Mapping
 from typing import Any
 

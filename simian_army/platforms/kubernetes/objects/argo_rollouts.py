@@ -1,7 +1,5 @@
 """Read an Argo Rollout as if it were a Deployment, so that the same conformity rules apply to both."""
 
-from __future__ import annotations
-
 from typing import Any
 
 from simian_army.core.model.entities import Json

@@ -3,8 +3,6 @@
 A fault that proxies traffic to an external host uses this list to avoid forwarding traffic back into the cluster.
 """
 
-from __future__ import annotations
-
 import socket
 from collections.abc import Iterable, Iterator, Mapping, Sequence
 from contextlib import suppress

@@ -3,8 +3,6 @@
 These are the properties that guards, monkeys and selectors use, such as a pod's ``phase`` and ``node``.
 """
 
-from __future__ import annotations
-
 from collections.abc import Collection, Iterator, Mapping
 from contextlib import suppress
 from typing import Any

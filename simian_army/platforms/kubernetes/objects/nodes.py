@@ -1,7 +1,5 @@
 """Read the conditions, zones and regions of nodes, and determine which nodes can run a workload's pods."""
 
-from __future__ import annotations
-
 import threading
 from collections.abc import Collection, Mapping, Sequence
 

@@ -1,7 +1,5 @@
 """Find what runs outside Deployments, StatefulSets, DaemonSets and Argo Rollouts: bare pods and operators' pods."""
 
-from __future__ import annotations
-
 from collections import Counter
 from collections.abc import Sequence
 

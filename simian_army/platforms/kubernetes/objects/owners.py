@@ -1,7 +1,5 @@
 """Resolve an object's chain of owners up to the top-level owner, and read each owner's labels."""
 
-from __future__ import annotations
-
 from collections import defaultdict
 from collections.abc import Iterable, Mapping, Sequence
 

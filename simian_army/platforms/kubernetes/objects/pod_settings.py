@@ -1,7 +1,5 @@
 """List the texts that configure a pod: its variables, its arguments and the ConfigMap keys that it uses."""
 
-from __future__ import annotations
-
 import re
 from collections.abc import Iterator, Mapping, Sequence
 from itertools import pairwise

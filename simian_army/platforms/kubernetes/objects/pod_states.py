@@ -1,7 +1,5 @@
 """Read a pod's containers, its readiness, and why its containers have exited or are waiting."""
 
-from __future__ import annotations
-
 from collections.abc import Iterable, Iterator
 from contextlib import suppress
 from datetime import UTC, datetime, timedelta

@@ -1,7 +1,5 @@
 """List the ready pods of many workloads at once."""
 
-from __future__ import annotations
-
 from collections import defaultdict
 from collections.abc import Mapping, Sequence
 from typing import Any, TypedDict

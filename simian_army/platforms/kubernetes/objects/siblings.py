@@ -1,7 +1,5 @@
 """Find the other running pods of a pod's controller."""
 
-from __future__ import annotations
-
 from simian_army.core.model.entities import Json
 from simian_army.core.plugins.ports.kubernetes import KubernetesNearPort
 from simian_army.platforms.kubernetes.objects.facts import at, items_at

@@ -1,7 +1,5 @@
 """Extract an object's container images and revision, to record which version was tested."""
 
-from __future__ import annotations
-
 import hashlib
 import json
 from collections.abc import Mapping

@@ -3,8 +3,6 @@
 Each object is read only once, and most of the requests run in parallel.
 """
 
-from __future__ import annotations
-
 from collections import ChainMap, deque
 from collections.abc import Iterator, Mapping
 from concurrent.futures import ThreadPoolExecutor

@@ -3,8 +3,6 @@
 EKS cordons and taints the zone's nodes, and removes their pods from the EndpointSlices. The pods stay ready.
 """
 
-from __future__ import annotations
-
 from collections.abc import Mapping
 
 from simian_army.core.model.entities import Health

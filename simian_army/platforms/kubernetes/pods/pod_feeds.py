@@ -4,8 +4,6 @@ A watch is the only way to see how an evicted pod terminated, because the kubele
 its final status. Without the watch permission, the pods are listed every two seconds instead.
 """
 
-from __future__ import annotations
-
 import threading
 from collections import Counter, defaultdict
 from collections.abc import Callable, Collection, Mapping, Sequence

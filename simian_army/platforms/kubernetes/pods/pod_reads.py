@@ -1,7 +1,5 @@
 """Read a single pod's log and Events, and watch its state."""
 
-from __future__ import annotations
-
 from collections.abc import Iterator, Sequence
 from typing import Any
 

@@ -3,8 +3,6 @@
 Only the scheduler's Events name the preempting pod, and they outlast the preempted one.
 """
 
-from __future__ import annotations
-
 from collections.abc import Collection, Iterator
 from datetime import datetime, timedelta
 

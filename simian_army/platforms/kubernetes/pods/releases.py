@@ -1,7 +1,5 @@
 """Find out afterwards whether a workload that was not watched has been released."""
 
-from __future__ import annotations
-
 from collections.abc import Sequence
 from contextlib import suppress
 from datetime import datetime, timedelta

@@ -1,7 +1,5 @@
 """Read the Events that may explain why a workload failed, without any text that the workload wrote."""
 
-from __future__ import annotations
-
 import re
 from collections.abc import Iterable
 from datetime import datetime

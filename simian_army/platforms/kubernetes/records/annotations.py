@@ -1,7 +1,5 @@
 """Read an object's annotation, such as ``simian-army/approve``, and find out who set it."""
 
-from __future__ import annotations
-
 import re
 from datetime import datetime
 from typing import Annotated, Any, Literal

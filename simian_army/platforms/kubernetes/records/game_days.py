@@ -1,7 +1,5 @@
 """Read GameDay resources, and write their status."""
 
-from __future__ import annotations
-
 from collections import Counter
 from typing import Any
 

@@ -1,7 +1,5 @@
 """Read, set and remove the halt annotation, which acts as an emergency stop for a fleet's faults."""
 
-from __future__ import annotations
-
 from collections.abc import Collection, Mapping
 from datetime import datetime
 from functools import partial

@@ -1,7 +1,5 @@
 """Add, remove and find fault marks: the signed records that active faults leave on Kubernetes objects."""
 
-from __future__ import annotations
-
 from collections.abc import Callable, Collection, Iterable, Iterator, Sequence
 from typing import Any
 

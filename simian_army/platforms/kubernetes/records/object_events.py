@@ -1,7 +1,5 @@
 """Write Kubernetes Events, which users can see with `kubectl describe` and `kubectl get events`."""
 
-from __future__ import annotations
-
 from datetime import UTC
 from typing import Any
 

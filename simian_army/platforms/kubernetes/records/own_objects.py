@@ -1,7 +1,5 @@
 """Manage Simian Army's own objects in a cluster: its Deployments, Lease, halt ConfigMap and Secrets."""
 
-from __future__ import annotations
-
 from functools import partial
 from typing import Any
 

@@ -4,8 +4,6 @@ Each monkey writes one report for each object that has findings. Kubernetes dele
 object.
 """
 
-from __future__ import annotations
-
 import hashlib
 from collections import Counter, defaultdict
 from collections.abc import Callable, Iterable, Iterator, Mapping, Sequence

@@ -1,7 +1,5 @@
 """Read policy violations from the policy reports of other tools, such as Kyverno and Trivy."""
 
-from __future__ import annotations
-
 import threading
 from collections.abc import Sequence
 from fnmatch import fnmatchcase

@@ -1,7 +1,5 @@
 """Write and delete the ConfigMaps in which a fleet publishes a summary of each namespace."""
 
-from __future__ import annotations
-
 from datetime import datetime
 
 from simian_army.core.model.entities import Json

@@ -1,7 +1,5 @@
 """Check that the agent has the permissions it needs in a cluster, and suggest an RBAC rule for each missing one."""
 
-from __future__ import annotations
-
 from collections.abc import Collection, Iterable, Iterator, Mapping, Sequence
 from concurrent.futures import ThreadPoolExecutor
 from typing import Any

@@ -1,7 +1,5 @@
 """Check that the admission policy which restricts operators is in force in this pod's namespace."""
 
-from __future__ import annotations
-
 from contextlib import closing
 from functools import partial
 

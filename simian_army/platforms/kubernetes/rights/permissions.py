@@ -16,8 +16,6 @@ Reading the fleet key needs no permission, because the chart passes the key in a
 chart does not mount the key as a Secret volume, because the file would be group-readable.
 """
 
-from __future__ import annotations
-
 from collections.abc import Iterable, Iterator, Mapping, Sequence
 from typing import Literal, NamedTuple
 

@@ -1,7 +1,5 @@
 """Generate the roles for service accounts and for operators, for `simian rbac`."""
 
-from __future__ import annotations
-
 from collections.abc import Iterator, Sequence
 from typing import Any
 

@@ -1,7 +1,5 @@
 """Name the dependencies that a workload's annotations list, without looking them up in the cluster."""
 
-from __future__ import annotations
-
 import re
 from collections.abc import Iterator, Mapping
 

@@ -1,7 +1,5 @@
 """Find the Services that a pod template mentions, in its variables, arguments and ConfigMaps. No Secret is read."""
 
-from __future__ import annotations
-
 from collections.abc import Iterator, Mapping, Sequence
 
 from simian_army.core.model.entities import Json

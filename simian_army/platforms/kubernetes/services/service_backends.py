@@ -3,8 +3,6 @@
 Tenants write EndpointSlices, so these can only add a backend, and only in the Service's own namespace.
 """
 
-from __future__ import annotations
-
 import re
 from collections import defaultdict
 from collections.abc import Callable, Collection, Iterator, Mapping, Sequence

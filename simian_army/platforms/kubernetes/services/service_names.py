@@ -1,7 +1,5 @@
 """Determine, without API requests, which Services a workload refers to."""
 
-from __future__ import annotations
-
 import re
 from collections.abc import Iterator
 from itertools import pairwise

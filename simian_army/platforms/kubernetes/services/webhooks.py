@@ -1,7 +1,5 @@
 """Find the Services that the API server itself calls: admission and conversion webhooks, and aggregated APIs."""
 
-from __future__ import annotations
-
 import re
 import threading
 from collections.abc import Iterator, Mapping, Sequence

@@ -1,7 +1,5 @@
 """Read what the API server does when it admits a pod: the webhooks that it calls, and the requests that it adds."""
 
-from __future__ import annotations
-
 from collections import defaultdict
 from collections.abc import Mapping, Sequence
 

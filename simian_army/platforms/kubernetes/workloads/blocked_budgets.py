@@ -1,7 +1,5 @@
 """Diagnose a PodDisruptionBudget that blocks evictions for a reason that its numbers do not show."""
 
-from __future__ import annotations
-
 import json
 from datetime import datetime, timedelta
 

@@ -1,7 +1,5 @@
 """Read the lower limits on a workload's pod count: PodDisruptionBudgets and autoscaler minimums."""
 
-from __future__ import annotations
-
 import json
 from collections.abc import Collection, Mapping, Sequence
 from functools import cached_property

@@ -1,7 +1,5 @@
 """Find the Kubernetes objects that match a selector, look up their owners, and convert them to targets."""
 
-from __future__ import annotations
-
 from collections.abc import Callable, Collection, Mapping, Sequence
 from functools import partial
 from typing import Any

@@ -1,7 +1,5 @@
 """Find the objects that a workload's tests rely on: the workload, its dependencies' Services, and their backends."""
 
-from __future__ import annotations
-
 from collections.abc import Iterable, Iterator
 from contextlib import suppress
 

@@ -1,7 +1,5 @@
 """Assess a workload's health: its ready pods, any rollout in progress, and the lower limits on its pod count."""
 
-from __future__ import annotations
-
 from collections import Counter, defaultdict
 from collections.abc import Callable, Collection, Mapping, Sequence
 from concurrent.futures import ThreadPoolExecutor

@@ -4,8 +4,6 @@ This models requests, node selection, required anti-affinity and spreads, and ho
 scheduler: a preemption that it misses, for example because of pod affinity, is reported after the fault.
 """
 
-from __future__ import annotations
-
 from collections import defaultdict
 from collections.abc import Collection, Iterator, Mapping, Sequence
 from collections.abc import Set as AbstractSet

@@ -3,8 +3,6 @@
 Free capacity, pod affinity and pods in other namespaces are ignored, so a stranded pod may be missed.
 """
 
-from __future__ import annotations
-
 from collections.abc import Iterator, Mapping, Sequence
 
 from simian_army.core.model.entities import Json

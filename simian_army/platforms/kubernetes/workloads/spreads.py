@@ -1,7 +1,5 @@
 """Apply a pod's required topology spread constraints, as the scheduler's ``PodTopologySpread`` filter does."""
 
-from __future__ import annotations
-
 from collections import defaultdict
 from collections.abc import Mapping, Sequence
 from collections.abc import Set as AbstractSet

@@ -1,7 +1,5 @@
 """Assess the health of many workloads with a few list requests, instead of three requests per workload."""
 
-from __future__ import annotations
-
 from collections import defaultdict
 from collections.abc import Iterable, Mapping, Sequence
 

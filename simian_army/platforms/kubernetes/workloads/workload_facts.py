@@ -4,8 +4,6 @@ A few list requests cover many workloads. The results go in ``Target.facts``, un
 ``core/model/kubernetes/workload_facts.py``.
 """
 
-from __future__ import annotations
-
 from collections import defaultdict
 from collections.abc import Callable, Collection, Mapping, Sequence
 from functools import partial

@@ -1,7 +1,5 @@
 """Time retests, `--parallel` and failing runs, from the start of each command to its exit, with real Redis servers."""
 
-from __future__ import annotations
-
 import json
 import os
 import re

@@ -1,7 +1,5 @@
 """A pod that stops responding: behind nginx with and without timeouts, and as etcd's leader."""
 
-from __future__ import annotations
-
 from collections.abc import Iterator
 from contextlib import contextmanager
 from dataclasses import replace

@@ -1,7 +1,5 @@
 """An operator with `kubectl simian`: a first latency fault, a failure and its retest, and an interrupted fault."""
 
-from __future__ import annotations
-
 import json
 import os
 import re

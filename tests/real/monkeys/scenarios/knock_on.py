@@ -1,7 +1,5 @@
 """Faults whose harm has a cause of its own: a caller that crashes, a cold or broken replacement, and a slow failover."""
 
-from __future__ import annotations
-
 from dataclasses import replace
 
 from simian_army.core.evidence.causes import CauseCode

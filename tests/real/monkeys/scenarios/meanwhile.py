@@ -1,7 +1,5 @@
 """What else happens during a delay: a broken release, and a liveness kill that looks like a clean exit."""
 
-from __future__ import annotations
-
 from dataclasses import replace
 
 from simian_army.core.evidence.causes import CauseCode

@@ -1,7 +1,5 @@
 """Evicted pods that are never replaced, because something changed while the old pods kept running."""
 
-from __future__ import annotations
-
 from collections.abc import Callable, Iterator
 from contextlib import contextmanager
 from dataclasses import replace

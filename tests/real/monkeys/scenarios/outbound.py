@@ -1,7 +1,5 @@
 """One of two Gunicorn pods loses Redis, and copes with that in each of the ways that the result distinguishes."""
 
-from __future__ import annotations
-
 from collections.abc import Iterator, Mapping
 from contextlib import contextmanager
 from dataclasses import replace

@@ -1,7 +1,5 @@
 """Faults that are judged by users' requests at Traefik, by workers' progress, and by their owners' annotations."""
 
-from __future__ import annotations
-
 from collections.abc import Callable, Iterator
 from contextlib import contextmanager
 from dataclasses import replace

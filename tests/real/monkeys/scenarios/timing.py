@@ -1,7 +1,5 @@
 """Weaknesses that only the timing of failed requests distinguishes: under a delay, and after a pod is lost."""
 
-from __future__ import annotations
-
 from collections.abc import Iterator
 from contextlib import contextmanager
 from dataclasses import replace

@@ -4,7 +4,7 @@ A pooler could give that session to another client. So it is changed only if the
 and version as the greeting, which a pooler writes itself.
 """
 
-from __future__ import annotations
+from __future__ import annotations  # noqa: TID251
 
 import re
 from enum import Enum, auto

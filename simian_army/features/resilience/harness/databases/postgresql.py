@@ -6,7 +6,7 @@ ignores it, or tracks it for each client. The parameter also survives a pool's `
 Unlike a real standby, the session still accepts ``pg_notify``.
 """
 
-from __future__ import annotations
+from __future__ import annotations  # noqa: TID251
 
 import re
 

@@ -6,7 +6,7 @@ place, aborts a transaction as on a replica, and only has to be reworded.
 Unlike a real replica, this also rejects scripts that use ``PUBLISH`` or ``PFCOUNT``.
 """
 
-from __future__ import annotations
+from __future__ import annotations  # noqa: TID251
 
 import re
 

@@ -1,6 +1,6 @@
 """Split a connection's data into messages, and record the evidence, in the same way for each protocol."""
 
-from __future__ import annotations
+from __future__ import annotations  # noqa: TID251
 
 import sys
 from abc import ABC, abstractmethod

@@ -1,6 +1,6 @@
 """Recognise SQL that only reads, so that a route without writes needs no demotion. In doubt, a statement may write."""
 
-from __future__ import annotations
+from __future__ import annotations  # noqa: TID251
 
 import re
 

@@ -1,6 +1,6 @@
 """Choose a connection's protocol by its first byte, and let that protocol's session read or rewrite the data."""
 
-from __future__ import annotations
+from __future__ import annotations  # noqa: TID251
 
 from simian_army.features.resilience.harness.databases.mysql import MysqlSession
 from simian_army.features.resilience.harness.databases.postgresql import PostgresqlSession

@@ -1,7 +1,5 @@
 """Watch and signal a started test container. Times are Unix times on the engine's clock, which the sidecar shares."""
 
-from __future__ import annotations
-
 from collections import deque
 from concurrent.futures import Future
 from pathlib import Path

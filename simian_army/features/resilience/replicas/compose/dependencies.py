@@ -1,7 +1,5 @@
 """Choose a service's dependencies, and plan how each one is redirected to the sidecar's proxy."""
 
-from __future__ import annotations
-
 from collections.abc import Collection, Iterator, Mapping, Sequence
 from itertools import count
 

@@ -1,7 +1,5 @@
 """Find the dependencies that only a service's code names, from its connections to the project's other services."""
 
-from __future__ import annotations
-
 from collections.abc import Iterable, Mapping
 
 from msgspec import Struct

@@ -1,7 +1,5 @@
 """Run the ``docker`` CLI, which applies the user's contexts, credentials and ``COMPOSE_`` variables."""
 
-from __future__ import annotations
-
 import os
 import shlex
 import subprocess

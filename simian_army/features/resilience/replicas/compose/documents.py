@@ -1,7 +1,5 @@
 """Write the Compose files of the sidecar and the test container, which Compose reads from its standard input."""
 
-from __future__ import annotations
-
 from collections.abc import Collection, Iterable
 from typing import Any
 

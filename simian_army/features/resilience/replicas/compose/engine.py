@@ -1,7 +1,5 @@
 """Read the Docker engine's address, images and containers."""
 
-from __future__ import annotations
-
 from collections.abc import Mapping, Sequence
 from datetime import datetime
 

@@ -1,7 +1,5 @@
 """Build or pull the images that a test needs."""
 
-from __future__ import annotations
-
 from simian_army.core.util.errors import UsageError
 from simian_army.core.util.text import quoted
 from simian_army.features.resilience.replicas.compose.docker import Docker

@@ -1,7 +1,5 @@
 """The project's other services, and how the service under test refers to them."""
 
-from __future__ import annotations
-
 import re
 from collections.abc import Iterator, Sequence
 from typing import NamedTuple

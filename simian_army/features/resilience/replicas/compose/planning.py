@@ -1,7 +1,5 @@
 """Decide what to test on a Compose service."""
 
-from __future__ import annotations
-
 from collections.abc import Iterator, Mapping
 from pathlib import Path
 

@@ -1,7 +1,5 @@
 """A project's configuration, as ``docker compose config`` resolves it."""
 
-from __future__ import annotations
-
 import re
 from collections.abc import Iterable, Mapping, Sequence
 from pathlib import Path

@@ -4,8 +4,6 @@ The kernel closes that pipe however ``simian`` ends, even by SIGKILL. Commands t
 so none can appear afterwards. To start quickly, this file uses only the standard library.
 """
 
-from __future__ import annotations
-
 import signal
 import subprocess
 import sys

@@ -1,7 +1,5 @@
 """A test container as a replica. One that exits is not restarted: the procedures replace such a replica anyway."""
 
-from __future__ import annotations
-
 import json
 import signal
 from collections import deque

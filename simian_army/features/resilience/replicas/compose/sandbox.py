@@ -1,7 +1,5 @@
 """The temporary Compose project in which replicas run, and the streams to and from its containers."""
 
-from __future__ import annotations
-
 import os
 import secrets
 import subprocess

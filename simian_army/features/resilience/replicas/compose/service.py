@@ -1,7 +1,5 @@
 """The service under test, as its project and its image describe it."""
 
-from __future__ import annotations
-
 import math
 from collections.abc import Sequence
 

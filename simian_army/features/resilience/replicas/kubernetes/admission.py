@@ -1,7 +1,5 @@
 """Check with a server-side dry run that the test pod is admitted, and that admission leaves it intact."""
 
-from __future__ import annotations
-
 from collections.abc import Iterator
 from contextlib import suppress
 

@@ -1,7 +1,5 @@
 """Suggest the annotations with which scheduled tests cover what an attended test has found."""
 
-from __future__ import annotations
-
 from collections.abc import Iterator, Mapping
 
 from simian_army.core.model.resilience.model import ResilienceReport

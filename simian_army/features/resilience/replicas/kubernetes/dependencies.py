@@ -1,7 +1,5 @@
 """Find a workload's dependencies, and the addresses at which a test pod's sidecar proxies them."""
 
-from __future__ import annotations
-
 from collections.abc import Iterator, Mapping, Sequence
 from contextlib import suppress
 from typing import Self

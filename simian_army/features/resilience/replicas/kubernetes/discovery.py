@@ -1,7 +1,5 @@
 """Add the Services to which a test pod connects to the plan of an attended run."""
 
-from __future__ import annotations
-
 from collections.abc import Iterable, Mapping, Sequence
 from contextlib import suppress
 

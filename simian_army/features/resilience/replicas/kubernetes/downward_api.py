@@ -1,7 +1,5 @@
 """Let the application read the real replicas' labels through the Downward API, although the test pod has others."""
 
-from __future__ import annotations
-
 import re
 
 from simian_army.core.model.entities import Json

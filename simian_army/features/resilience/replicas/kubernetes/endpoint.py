@@ -1,7 +1,5 @@
 """Determine where the sidecar of a test pod sends its requests."""
 
-from __future__ import annotations
-
 import re
 from collections.abc import Iterable, Iterator, Mapping, Sequence
 

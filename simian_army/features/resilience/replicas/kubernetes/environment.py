@@ -1,7 +1,5 @@
 """Set the environment variables with which owners switch off consumers and cron jobs in a test pod."""
 
-from __future__ import annotations
-
 import json
 from collections.abc import Collection, Mapping
 

@@ -1,7 +1,5 @@
 """Decide what the absence of an Event about a test pod proves, given that the kubelet drops some of them."""
 
-from __future__ import annotations
-
 from collections.abc import Sequence
 
 from simian_army.core.model.entities import Json

@@ -1,7 +1,5 @@
 """Notice the faults that affect a workload or its dependencies while its tests run."""
 
-from __future__ import annotations
-
 from collections.abc import Iterator
 from contextlib import suppress
 from itertools import product

@@ -1,7 +1,5 @@
 """Isolate a test pod from Services, controllers and disruption budgets, but keep it subject to access policies."""
 
-from __future__ import annotations
-
 import json
 from collections.abc import Callable, Iterator, Mapping, Sequence
 

@@ -1,7 +1,5 @@
 """Read from a pod's spec how the kubelet probes and stops its containers. Durations are in seconds."""
 
-from __future__ import annotations
-
 import re
 from collections.abc import Sequence
 

@@ -1,7 +1,5 @@
 """Give the test pod the code, rights and resources of a running replica, where the template does not determine them."""
 
-from __future__ import annotations
-
 import re
 from collections.abc import Iterator, Mapping, Sequence
 from copy import deepcopy

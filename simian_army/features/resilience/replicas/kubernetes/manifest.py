@@ -1,7 +1,5 @@
 """Build the manifest for a test pod from a workload's pod template."""
 
-from __future__ import annotations
-
 import re
 from collections.abc import Iterator, Mapping
 from copy import deepcopy

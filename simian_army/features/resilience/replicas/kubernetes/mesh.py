@@ -1,7 +1,5 @@
 """Recognise a workload's service mesh, and read the mesh's policies that select pods by label."""
 
-from __future__ import annotations
-
 from collections.abc import Collection, Mapping, Sequence
 from contextlib import suppress
 

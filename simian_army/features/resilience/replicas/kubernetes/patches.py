@@ -1,7 +1,5 @@
 """Make a proposed fix in a pod template, and express the change as a patch for the workload."""
 
-from __future__ import annotations
-
 import math
 from collections.abc import Sequence
 from copy import deepcopy

@@ -1,7 +1,5 @@
 """Read a workload and its surroundings, and decide what to test and what its test pods look like."""
 
-from __future__ import annotations
-
 from collections.abc import Callable, Collection, Iterator, Mapping, Sequence
 from pathlib import Path
 from typing import Any

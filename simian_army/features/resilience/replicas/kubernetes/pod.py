@@ -1,7 +1,5 @@
 """A test pod as a replica: control it through the API server, and follow its status, its Events and its log."""
 
-from __future__ import annotations
-
 from collections.abc import Sequence
 from contextlib import suppress
 

@@ -1,7 +1,5 @@
 """Translate a test pod's status and Events into typed observations. Times are Unix times on the node's clock."""
 
-from __future__ import annotations
-
 from collections.abc import Mapping, Sequence
 from contextlib import suppress
 from datetime import datetime

@@ -1,7 +1,5 @@
 """Provide the replicas of a workload as test pods, of which only one exists at a time."""
 
-from __future__ import annotations
-
 from collections.abc import Callable, Sequence
 
 from msgspec import Struct

@@ -1,7 +1,5 @@
 """Check that a namespace's ResourceQuotas have room for the test pod and for the workload's next rollout."""
 
-from __future__ import annotations
-
 from collections.abc import Sequence
 from decimal import Decimal
 

@@ -1,7 +1,5 @@
 """Fit the sidecar's resources to the namespace's LimitRanges and to the pod's own budget."""
 
-from __future__ import annotations
-
 import math
 from collections.abc import Sequence
 from decimal import Decimal

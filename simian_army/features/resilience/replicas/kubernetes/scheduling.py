@@ -1,7 +1,5 @@
 """Keep the test pod from preempting, outranking or repelling other pods."""
 
-from __future__ import annotations
-
 from collections.abc import Iterator
 from typing import Any
 

@@ -1,7 +1,5 @@
 """Request headers whose values come from Secrets. The kubelet gives them to the sidecar alone; we never read one."""
 
-from __future__ import annotations
-
 import re
 from collections.abc import Iterable, Sequence
 

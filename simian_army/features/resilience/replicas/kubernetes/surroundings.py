@@ -1,7 +1,5 @@
 """Read the objects around a workload that the test pod's precautions need. Each of these permissions is optional."""
 
-from __future__ import annotations
-
 from collections.abc import Callable, Collection, Iterable, Iterator, Mapping, Sequence
 
 from simian_army.core.model.entities import Json

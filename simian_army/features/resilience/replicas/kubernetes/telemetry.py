@@ -1,7 +1,5 @@
 """Tag the test pod's OpenTelemetry and Datadog data, so that alerts can exclude the errors that a test causes."""
 
-from __future__ import annotations
-
 import json
 from collections.abc import Iterator
 from copy import deepcopy

@@ -1,7 +1,5 @@
 """Find a workload's current pod template, and refuse to test the workload if running an extra replica is unsafe."""
 
-from __future__ import annotations
-
 import math
 import re
 from collections.abc import Iterator, Sequence

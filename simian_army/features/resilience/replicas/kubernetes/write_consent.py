@@ -1,7 +1,5 @@
 """The annotation with which a workload's owner permits writes. It never causes any."""
 
-from __future__ import annotations
-
 import re
 from collections.abc import Iterable
 

@@ -1,7 +1,5 @@
 """End the tests as soon as their pod may be in the way of a real replica or a drain."""
 
-from __future__ import annotations
-
 from collections.abc import Callable, Iterator, Mapping
 from contextlib import suppress
 from typing import Self

@@ -3,8 +3,6 @@
 Values may contain credentials, so only the names of settings and the addresses themselves are ever reported.
 """
 
-from __future__ import annotations
-
 import re
 from collections.abc import Iterator, Mapping, Sequence
 from typing import NamedTuple

@@ -5,8 +5,6 @@ value, that could switch it to another database. Loaders differ in which files t
 a value is certain only if those differences cannot affect it.
 """
 
-from __future__ import annotations
-
 import io
 import os
 import re

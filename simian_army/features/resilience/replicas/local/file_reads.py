@@ -3,8 +3,6 @@
 One instance per file needs only two calls to libc, and none of the event parsing that the inotify packages provide.
 """
 
-from __future__ import annotations
-
 import ctypes
 import errno
 import os

@@ -1,7 +1,5 @@
 """Run the user's job command on this machine, wherever the worker runs."""
 
-from __future__ import annotations
-
 import os
 import tempfile
 from collections.abc import Callable

@@ -1,7 +1,5 @@
 """Recognise the commands that only start the server: launchers such as ``npm start``, and Docker's clients."""
 
-from __future__ import annotations
-
 import os
 import re
 import shlex

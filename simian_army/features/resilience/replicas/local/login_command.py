@@ -3,8 +3,6 @@
 Its output holds credentials, so it stays in memory, and no error quotes it.
 """
 
-from __future__ import annotations
-
 import os
 import re
 import shlex

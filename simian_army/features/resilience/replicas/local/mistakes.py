@@ -1,7 +1,5 @@
 """Name the mistakes in a local set-up that would otherwise show only as a long wait. Durations are in seconds."""
 
-from __future__ import annotations
-
 import socket
 from collections.abc import Sequence
 from concurrent.futures import wait

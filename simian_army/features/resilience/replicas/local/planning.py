@@ -1,7 +1,5 @@
 """Decide what to test on a local process, and what only a cluster can show."""
 
-from __future__ import annotations
-
 from collections.abc import Collection, Iterator, Mapping, Sequence
 from contextlib import ExitStack, contextmanager
 from datetime import timedelta

@@ -1,7 +1,5 @@
 """Check who uses a local port, and give a free one to a command that contains ``{port}``."""
 
-from __future__ import annotations
-
 import re
 import socket
 from collections.abc import Iterator, Mapping, Sequence

@@ -1,7 +1,5 @@
 """Start a command under a supervisor, so that none of its descendants outlives it or us."""
 
-from __future__ import annotations
-
 import errno
 import json
 import os

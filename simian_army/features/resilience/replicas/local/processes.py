@@ -1,7 +1,5 @@
 """Start the replicas of a command, one at a time or side by side."""
 
-from __future__ import annotations
-
 from collections.abc import Callable, Iterator, Sequence
 from contextlib import closing, contextmanager
 from functools import cache

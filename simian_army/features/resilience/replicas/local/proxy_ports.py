@@ -1,7 +1,5 @@
 """Reserve a loopback port for a dependency's proxy."""
 
-from __future__ import annotations
-
 import errno
 import socket
 import sys

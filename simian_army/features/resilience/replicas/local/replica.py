@@ -3,8 +3,6 @@
 Unlike a container, a process that exits is not restarted: the procedures replace such a replica anyway.
 """
 
-from __future__ import annotations
-
 import asyncio
 import signal
 import threading

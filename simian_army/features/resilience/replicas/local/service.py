@@ -1,7 +1,5 @@
 """The service under test, as the command line describes it."""
 
-from __future__ import annotations
-
 import signal
 from collections.abc import Mapping
 from pathlib import PurePath

@@ -1,7 +1,5 @@
 """Read where a group of processes listens, and which servers it is connected to."""
 
-from __future__ import annotations
-
 import socket
 from collections.abc import Iterable, Sequence
 from contextlib import suppress

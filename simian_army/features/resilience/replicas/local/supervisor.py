@@ -5,8 +5,6 @@ Its input is a ``Launch``, followed by the numbers of the signals to send. The k
 ``Exit``. Each message is one line of JSON.
 """
 
-from __future__ import annotations
-
 import ctypes
 import json
 import os

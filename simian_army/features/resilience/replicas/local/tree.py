@@ -1,7 +1,5 @@
 """Find the descendants of a supervisor, also in other process groups and sessions, and kill them."""
 
-from __future__ import annotations
-
 import os
 from contextlib import suppress
 

@@ -4,8 +4,6 @@ The file may belong to another tool. Exporting its value would then send the wri
 the service's own. Durations are in seconds.
 """
 
-from __future__ import annotations
-
 from collections.abc import Callable, Mapping, Sequence
 from contextlib import ExitStack
 from shlex import quote

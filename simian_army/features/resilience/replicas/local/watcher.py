@@ -1,7 +1,5 @@
 """Watch the sockets and responses of a healthy process, and point out what is wrong with its set-up."""
 
-from __future__ import annotations
-
 import math
 from collections.abc import Callable, Collection, Sequence
 from contextlib import suppress
