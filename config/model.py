@@ -19,7 +19,7 @@ type Found = tuple[str, str, str | None]
 If the suggestion is None, an example value for the key is filled in later.
 """
 
-Vet = Callable[[str, str, Mapping[str, Any], str], object]
+type Vet = Callable[[str, str, Mapping[str, Any], str], object]
 """A function that validates a plug-in's configuration, called as ``vet(kind, name, arguments, platform)``.
 
 The function raises ``LocatedError`` if there are problems. For a monkey plug-in, it returns the monkey instance.

@@ -42,7 +42,7 @@ just as the previous run starts, and slow it down.
 HEARTBEAT_INTERVAL = 1.0
 """Seconds between heartbeats, and so the longest that a jump of the clock goes unnoticed."""
 
-FireTimes = Callable[[datetime], Iterator[datetime]]
+type FireTimes = Callable[[datetime], Iterator[datetime]]
 """A function that yields a monkey's scheduled run times after a given time."""
 
 

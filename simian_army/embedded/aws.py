@@ -36,7 +36,7 @@ _READS = ("Describe", "Get", "List", "AssumeRole")
 _AMIS = "MOTO_EC2_LOAD_DEFAULT_AMIS"
 _RESET_TIMEOUT = 10  # seconds
 
-Env = dict[str, Any]
+type Env = dict[str, Any]
 App = Callable[[Env, Any], Iterable[bytes]]
 
 

@@ -11,7 +11,7 @@ from simian_army.core.model.resilience.names import TEST_ENV
 from simian_army.embedded.kube.server import KubeServer
 from simian_army.embedded.resilience.demo_kubelet import DemoKubelet
 
-Json = dict[str, Any]
+type Json = dict[str, Any]
 OPT_IN = {"simian-army/chaos": "enabled"}
 
 START_TIMEOUT = 30.0

@@ -5,6 +5,7 @@ from collections import Counter
 from collections.abc import Collection, Iterable, Mapping, Sequence
 from contextlib import suppress
 from datetime import datetime, timedelta
+from itertools import batched
 
 from msgspec import Struct, field
 
@@ -204,9 +205,9 @@ class OptInHistory(Struct):
             self._last_events[group] = _LastEvent(None, event.entry, event.seq)
 
     def _write(self, events: Sequence[AuditEvent]) -> None:
-        for start in range(0, len(events), BATCH):
+        for batch in batched(events, BATCH, strict=False):
             with suppress(AlreadyThere):  # another process recorded one; the next run records the rest
-                self.ledger.append(*events[start : start + BATCH])
+                self.ledger.append(*batch)
 
 
 def _event(rule: str, group: str, last: _LastEvent | None, event_factory: EventFactory, entry: str) -> AuditEvent:

@@ -48,7 +48,7 @@ type ShowWarnings = Callable[[Target, Sequence[str]], None]
 type Check = Callable[[Fault, Collection[str]], CheckedFault]
 """Checks a fault again after its baseline, given the callers whose routes succeeded."""
 
-Plan = Callable[[ConfiguredMonkey, CheckedFault, Collection[str] | None], CheckedFault]
+type Plan = Callable[[ConfiguredMonkey, CheckedFault, Collection[str] | None], CheckedFault]
 
 type ListNeeds = Callable[[ConfiguredMonkey, Neighbours, CheckedFault], CheckedFault]
 

@@ -14,7 +14,7 @@ Role = Literal["guard", "scored", "info"]
 type MetricStatus = Literal["ok", "harmed", "inconclusive", "missing"]
 type StopCause = Literal["harm", "limit", "no data", "contaminated", "score"]
 Verdict = Literal["pass", "fail", "inconclusive"]
-Series = Sequence[float | None]
+type Series = Sequence[float | None]
 
 PROVES_HARM: frozenset[StopCause] = frozenset({"harm", "limit", "score"})
 """If a metric comparison stops early for one of these reasons, the fault is considered harmful.

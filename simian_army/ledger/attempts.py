@@ -2,6 +2,7 @@
 
 from collections.abc import Mapping, Sequence
 from datetime import UTC, datetime, timedelta
+from itertools import batched
 from threading import Lock
 from typing import Any
 
@@ -138,8 +139,8 @@ class FaultHistory(Struct):
         stuck_since = _find_stuck_since(connection) if Phase.STUCK in open_phases.values() else {}
         unrecovered = _find_unrecovered(connection) if open_phases else set()
         found = {}
-        for first in range(0, len(seqs), _PAGE):
-            numbers = ", ".join(map(str, seqs[first : first + _PAGE]))
+        for page in batched(seqs, _PAGE, strict=False):
+            numbers = ", ".join(map(str, page))
             for row in connection.each(f"{_FAULTS} WHERE seq IN ({numbers}) ORDER BY seq"):
                 key = (row["run"], row["target"])
                 fault = self._to_attempt(row)

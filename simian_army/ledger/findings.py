@@ -11,6 +11,7 @@ The response to a requested run repeats neither the run's findings nor its denia
 import hashlib
 from collections import Counter
 from collections.abc import Collection, Iterable, Iterator, Sequence
+from itertools import batched
 
 from simian_army.core.events.event import AuditEvent, Phase
 from simian_army.core.events.payloads.findings import FindingData, ReferenceData
@@ -114,8 +115,8 @@ def _to_ranges(numbers: Collection[int]) -> list[tuple[int, int]]:
 
 def _select(connection: Connection, column: str, wanted: Sequence[object]) -> list[Row]:
     rows = list[Row]()
-    for start in range(0, len(wanted), _BATCH):
-        values = {f"value_{number}": value for number, value in enumerate(wanted[start : start + _BATCH])}
+    for batch in batched(wanted, _BATCH, strict=False):
+        values = {f"value_{number}": value for number, value in enumerate(batch)}
         names = ", ".join(f":{name}" for name in values)
         rows += connection.rows(f"SELECT * FROM events WHERE {column} IN ({names}) ORDER BY +seq", **values)  # noqa: S608 - constants
     return rows

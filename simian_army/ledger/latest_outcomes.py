@@ -1,6 +1,7 @@
 """Find the latest outcomes for each group of targets. This is done in SQL, as a ledger may have a million events."""
 
 from collections.abc import Iterator, Mapping, Sequence
+from itertools import batched
 
 from simian_army.core.events.event import AuditEvent, Phase
 from simian_army.core.events.payloads.faults import IntentData
@@ -127,8 +128,8 @@ def _find_seqs(
 
 
 def _read(database: Database, select: str, seqs: Sequence[int]) -> Iterator[Row]:
-    for first in range(0, len(seqs), _PAGE):
-        numbers = ", ".join(map(str, seqs[first : first + _PAGE]))
+    for page in batched(seqs, _PAGE, strict=False):
+        numbers = ", ".join(map(str, page))
         with database.read() as connection:
             rows = connection.rows(f"{select} WHERE seq IN ({numbers}) ORDER BY seq")
         yield from rows

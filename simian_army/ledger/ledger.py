@@ -8,6 +8,7 @@ import logging
 from collections.abc import Callable, Collection, Iterable, Iterator, Mapping, Sequence
 from contextlib import contextmanager
 from datetime import datetime, timedelta
+from itertools import batched
 from operator import itemgetter
 from pathlib import Path
 from types import TracebackType
@@ -395,8 +396,8 @@ class SqlLedger(Struct):
         """Return the events whose value in ``column`` is one of ``ids``, ordered by sequence number."""
         wanted = sorted(ids)
         rows = list[Row]()
-        for start in range(0, len(wanted), _PAGE):
-            names = {f"id_{number}": each for number, each in enumerate(wanted[start : start + _PAGE])}
+        for page in batched(wanted, _PAGE, strict=False):
+            names = {f"id_{number}": each for number, each in enumerate(page)}
             where = " AND ".join([f"{column} IN ({', '.join(f':{name}' for name in names)})", *conditions])
             with self.database.read() as connection:
                 rows += connection.rows(f"SELECT * FROM events WHERE {where}", **filters, **names)  # noqa: S608 - the same

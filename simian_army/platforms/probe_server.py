@@ -23,7 +23,7 @@ SHOWN = 200
 
 FORM = "application/x-www-form-urlencoded"
 
-Pairs = Sequence[tuple[str, str]]
+type Pairs = Sequence[tuple[str, str]]
 
 
 class ProbeResponse(Value):
@@ -34,7 +34,7 @@ class ProbeResponse(Value):
     location: str = ""
 
 
-Sign = Callable[[str, str, bytes, Mapping[str, str]], Mapping[str, str]]
+type Sign = Callable[[str, str, bytes, Mapping[str, str]], Mapping[str, str]]
 """A function that takes a request's method, URL, body and headers, and returns its signature headers."""
 
 

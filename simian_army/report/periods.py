@@ -8,7 +8,7 @@ from collections.abc import Callable, Collection, Container, Iterator, Mapping, 
 from datetime import date, datetime, timedelta
 from functools import partial
 from heapq import merge
-from itertools import islice
+from itertools import batched, islice
 from operator import attrgetter
 
 from msgspec import Struct, field
@@ -303,8 +303,7 @@ def _fault_results(ledger: SqlLedger, views: RunViews, since: datetime) -> Itera
     """Yield the workloads' results in the faults that began at or after ``since`` and have a result, oldest first."""
     attempts = [attempt for attempt in ledger.attempts(since) if attempt.at >= since and not attempt.is_restart]
     failures = defaultdict[str, FailureLog](partial(FailureLog, ()))  # by cluster; only retests close these
-    for first in range(0, len(attempts), AT_ONCE):
-        some = attempts[first : first + AT_ONCE]
+    for some in batched(attempts, AT_ONCE, strict=False):
         events = ledger.read_runs({attempt.run for attempt in some})
         runs = views.of_several(list(group_by(events, attrgetter("run")).values()), is_brief=True)
         faults = {(run.record.run, fault.record.target): fault for run in runs for fault in run.faults}

@@ -15,7 +15,7 @@ from simian_army.platforms.kubernetes.records import marks
 
 NOW = datetime(2026, 3, 4, 12, 0, tzinfo=UTC)
 
-Obj = dict[str, Any]
+type Obj = dict[str, Any]
 
 
 @dataclass

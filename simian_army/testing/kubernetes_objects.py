@@ -3,7 +3,7 @@
 from collections.abc import Callable, Mapping
 from typing import Any
 
-Obj = dict[str, Any]
+type Obj = dict[str, Any]
 
 NAMESPACE = "shop"
 _NODES = ("node-a", "node-b", "node-c")

@@ -40,7 +40,7 @@ if TYPE_CHECKING:
     from simian_army.platforms.kubernetes.platform import Kubernetes
     from simian_army.safety.blackout import BlackoutGuard
 
-OddSetting = tuple[str, str, str]
+type OddSetting = tuple[str, str, str]
 """A suspicious setting, as (configuration key, problem, suggestion)."""
 
 DAY = timedelta(days=1)

@@ -44,7 +44,7 @@ NEVER_REFUSED = frozenset({"halt", "revert", "leave", "resume", "status", "appro
 
 LONG_LIVED = frozenset({"inject", "once", "gameday", "test"})
 
-SlotKind = Literal["long-running", "short"]
+type SlotKind = Literal["long-running", "short"]
 
 
 def slot_kind(command: str, arguments: Sequence[str]) -> SlotKind | None:

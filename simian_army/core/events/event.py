@@ -256,7 +256,7 @@ def _plain(value: object) -> object:
     return dict(value) if isinstance(value, Mapping) else repr(value)
 
 
-Listener = Callable[[AuditEvent], None]
+type Listener = Callable[[AuditEvent], None]
 
 
 def notify_all(event: AuditEvent, listeners: Sequence[Listener]) -> None:

@@ -20,7 +20,7 @@ from simian_army.core.model.kubernetes.pods import ContainerExit
 from simian_army.core.model.reasons import NO_REASON, Reason
 from simian_army.core.util.values import Value
 
-ResultKind = Literal["failed", "inconclusive", "not tested", "passed"]
+type ResultKind = Literal["failed", "inconclusive", "not tested", "passed"]
 
 Qualifier = Literal["", "lost requests", "not felt", "unmeasured"]
 """The limitation of a pass. Released versions reject any other value, so a new one needs its own field."""

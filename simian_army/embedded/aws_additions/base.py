@@ -20,7 +20,7 @@ from botocore.validate import ParamValidator
 
 from simian_army.core.util.values import Value
 
-Body = dict[str, Any]
+type Body = dict[str, Any]
 
 MOTO_LOCK = threading.Lock()
 """Serialises requests to moto, which fails to describe instances while another request changes their tags."""

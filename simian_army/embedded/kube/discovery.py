@@ -4,7 +4,7 @@ from typing import Any
 
 from simian_army.embedded.kube.resources import REVIEW, RULES_REVIEW, Catalogue, Resource
 
-Json = dict[str, Any]
+type Json = dict[str, Any]
 VERSION = {"major": "1", "minor": "36", "gitVersion": "v1.36.0+simian-embedded", "platform": "embedded"}
 READ_VERBS = ["get", "list", "watch"]
 WRITE_VERBS = ["create", "delete", "deletecollection", "patch", "update"]

@@ -7,7 +7,7 @@ from simian_army.core.util.errors import SimianError
 if TYPE_CHECKING:
     from simian_army.embedded.kube.resources import Resource
 
-Json = dict[str, Any]
+type Json = dict[str, Any]
 
 # These messages copy the real API server's wording.
 REJECTED = "the server rejected our request due to an error in our request"

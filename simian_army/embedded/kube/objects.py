@@ -10,8 +10,8 @@ from typing import Any
 
 from simian_army.core.model.kubernetes.rules import tolerates
 
-Json = dict[str, Any]
-Change = Callable[[Json], Json]
+type Json = dict[str, Any]
+type Change = Callable[[Json], Json]
 
 ALPHABET = "bcdfghjklmnpqrstvwxz2456789"
 

@@ -11,7 +11,7 @@ from simian_army.embedded.kube.cluster import WriteOptions
 from simian_army.embedded.kube.errors import ApiError, bad_request, unknown_path
 from simian_army.embedded.kube.resources import Catalogue, Resource
 
-Json = dict[str, Any]
+type Json = dict[str, Any]
 
 DISCOVERY: frozenset[str] = frozenset({"timeout"})
 READS = frozenset({"pretty", "timeout", "includeObject"})

@@ -10,7 +10,7 @@ from simian_army.embedded.kube.errors import ApiError, bad_request
 from simian_army.embedded.kube.objects import Json, dig, labels_of, meta
 from simian_army.embedded.kube.resources import Resource
 
-Match = Callable[[Json], bool]
+type Match = Callable[[Json], bool]
 
 _ESCAPED = re.compile(r"\\([\\,=])")
 

@@ -9,7 +9,7 @@ from typing import NamedTuple
 from simian_army.core.util.values import Value
 from simian_army.embedded.kube.objects import Json, labels_of, meta, put, spec_of
 
-Term = tuple[str, ...]
+type Term = tuple[str, ...]
 """An index key, such as ``("node", "node-a")``."""
 
 
@@ -57,7 +57,7 @@ def _terms(key: Key, obj: Json) -> Iterable[Term]:
         yield "node", spec_of(obj)["nodeName"]
 
 
-RowKey = tuple[str, str]
+type RowKey = tuple[str, str]
 """An object's namespace and name, which identify it within its resource's table."""
 
 HISTORY = 20_000  # the number of recent changes that are retained

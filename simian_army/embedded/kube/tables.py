@@ -18,7 +18,7 @@ from simian_army.embedded.kube.resources import (
     Resource,
 )
 
-Cell = Callable[[Json], object]
+type Cell = Callable[[Json], object]
 
 TABLE = "Table"
 WIDE = frozenset({"Node", "Images"})

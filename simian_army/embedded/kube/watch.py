@@ -13,7 +13,7 @@ from simian_army.embedded.kube.request import Route, number
 from simian_army.embedded.kube.selectors import selects
 from simian_army.embedded.kube.store import StoreEvent, TooOld
 
-Json = dict[str, Any]
+type Json = dict[str, Any]
 DEFAULT_TIMEOUT = 1800.0  # seconds
 POLL_INTERVAL = 0.1  # seconds between checks for server shutdown
 BOOKMARK = 2.0  # a bookmark event is sent this many seconds before the watch times out

@@ -5,7 +5,7 @@ import struct
 from collections.abc import Mapping
 from typing import Any
 
-Json = dict[str, Any]
+type Json = dict[str, Any]
 _INT64 = 1 << 63
 
 

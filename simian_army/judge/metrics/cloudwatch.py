@@ -3,6 +3,7 @@
 import os
 from collections.abc import Iterator, Mapping, Sequence
 from datetime import UTC, datetime
+from itertools import batched
 from typing import Any, ClassVar
 
 from botocore.utils import parse_timestamp
@@ -104,8 +105,8 @@ def read_cloudwatch(client: RegionClient, metrics: Sequence[Metric], buckets: Bu
         Forbidden, PlatformError: the CloudWatch request was denied or failed, or its response is incomplete.
     """
     found: list[Series] = []
-    for start in range(0, len(metrics), MOST_QUERIES):
-        found += _read(client, metrics[start : start + MOST_QUERIES], buckets)
+    for batch in batched(metrics, MOST_QUERIES, strict=False):
+        found += _read(client, batch, buckets)
     return found
 
 

@@ -17,7 +17,7 @@ RETRIES = 2
 The samples for those intervals are then recorded as missing.
 """
 
-Sample = tuple[float, Series, Series]
+type Sample = tuple[float, Series, Series]
 """The metric values for one time interval, as ``(Unix start time, affected, unaffected)``.
 
 ``affected`` has one value per metric for the pods or instances with the fault. ``unaffected`` has the same for the

@@ -28,7 +28,7 @@ from simian_army.platforms.aws.request import DryRunSucceeded, operation_of
 from simian_army.platforms.aws.resources import RESOURCES
 from simian_army.platforms.aws.target_health import READ_HEALTH
 
-Params = Callable[[str], dict[str, Any]]
+type Params = Callable[[str], dict[str, Any]]
 """A function that returns a request's parameters, given an instance ID."""
 
 READ_PERMISSIONS = ("ec2:DescribeInstances", "autoscaling:DescribeAutoScalingGroups")

@@ -15,7 +15,7 @@ from simian_army.core.util.values import Value
 if TYPE_CHECKING:
     from simian_army.platforms.aws.client import RegionClient
 
-Obj = dict[str, Any]
+type Obj = dict[str, Any]
 
 TEMPLATE_VERSION = "aws:ec2launchtemplate:version"
 """The tag that records an instance's launch template version. Only AWS can set it."""

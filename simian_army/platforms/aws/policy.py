@@ -16,7 +16,7 @@ from simian_army.core.util.values import Value
 from simian_army.platforms.aws.fis.template import ON_EXPERIMENTS
 from simian_army.platforms.aws.resources import RESOURCES
 
-Statement = dict[str, Any]
+type Statement = dict[str, Any]
 
 MAX_SIZE = 6144
 """The maximum size of a managed policy, in characters excluding white space."""

@@ -26,7 +26,7 @@ READ_ATTEMPTS = 3
 _MAX_CONNECTIONS = 16
 _MAX_SESSION_NAME = 64
 
-Load = Callable[[], Any]
+type Load = Callable[[], Any]
 """A function that returns AWS credentials, or None if there are none."""
 
 

@@ -6,11 +6,11 @@ from typing import Any
 
 from simian_army.core.util.text import check_length, quoted
 
-Labels = Mapping[str, str]
+type Labels = Mapping[str, str]
 type LabelMatcher = Callable[[Labels], bool]
 """A function that returns whether a set of labels matches."""
 
-Requirement = tuple[str, str, tuple[str, ...]]
+type Requirement = tuple[str, str, tuple[str, ...]]
 """A selector requirement: its key, operator (``In``, ``NotIn``, ``Exists`` or ``DoesNotExist``) and values."""
 
 _DNS_LABEL = r"[a-z0-9](?:[-a-z0-9]*[a-z0-9])?"

@@ -28,7 +28,7 @@ class Repeat(Value):
     notes: Sequence[str] = ()
 
 
-Repeater = Callable[[ResilienceReport, ResilienceTest, Weakness], Sequence[Repeat]]
+type Repeater = Callable[[ResilienceReport, ResilienceTest, Weakness], Sequence[Repeat]]
 
 
 def local_repeater(options: TestOptions, environment: Mapping[str, str]) -> Repeater:

@@ -11,7 +11,7 @@ from simian_army.core.util.conversion import convert, decode_yaml
 from simian_army.core.util.values import Value, replace
 from simian_army.platforms.kubernetes.api.request import Header
 
-Entry = dict[str, Any]
+type Entry = dict[str, Any]
 
 _HEADER_NAME = "!#$&'*+^`|"
 """Characters that are not URL-safe but are valid in an HTTP header name, and so need no percent-encoding there."""

@@ -12,7 +12,7 @@ from typing import Any, Protocol
 from simian_army.core.util.text import split_url
 from simian_army.platforms.kubernetes.objects.facts import at
 
-Obj = dict[str, Any]
+type Obj = dict[str, Any]
 
 
 class ObjectReader(Protocol):

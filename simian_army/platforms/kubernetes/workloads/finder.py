@@ -53,7 +53,7 @@ To find the pods on certain nodes, we normally list pod metadata separately for 
 requests or more, we list full Pod objects instead and filter them by node.
 """
 
-Stands = tuple[tuple[str, tuple[str, ...]], ...]
+type Stands = tuple[tuple[str, tuple[str, ...]], ...]
 """Constraints on where a target runs, such as ``(("zone", ("eu-west-1a", "us-*")),)``.
 
 Each constraint pairs ``node``, ``zone`` or ``region`` with patterns for the allowed names.
