@@ -15,8 +15,8 @@ def print_table(table: Sequence[WorkloadRow], *, lists_all: bool) -> None:
     """Print a line for each workload. Unless it ``lists_all``, a long table counts the rows that would not fit."""
     shown = list(table)
     if not lists_all and len(table) > output.MAX_ROWS:
-        shown = [row for row in table if row.needs_attention][: output.MAX_ROWS]
-
+        urgent = [row for row in table if row.needs_attention]
+        shown = urgent if len(urgent) <= output.MAX_ROWS else []
     if shown:
         cells = list(map(_cells, shown))
         used = sum(max(map(len, column)) + len(output.GAP) for column in zip(HEADS[:-1], *cells, strict=True))

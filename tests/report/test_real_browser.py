@@ -134,7 +134,7 @@ def test_everything_fits_and_can_be_told_apart(
 
 @pytest.mark.parametrize(
     ("record", "first_screen"),
-    [(record_eviction, "figure"), (record_findings, ".checklist"), (None, ".checklist")],
+    [(record_eviction, "figure"), (record_findings, ".check > summary"), (None, ".checklist h3")],
     ids=["pods", "conformity", "period"],
 )
 def test_other_reports_start_with_their_subject_and_are_accessible(

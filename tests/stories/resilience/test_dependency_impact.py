@@ -83,7 +83,7 @@ def test_external_host(shop):
     [
         ("",),
         ("redis",),
-        ("shop/redis:6379",),
+        ("shop/redis:http",),
         ("shop/rediss",),
         ("shop/redis", "--fail-under", "5"),
         ("shop/redis", "--owner", "x"),

@@ -330,4 +330,7 @@ def test_two_configurations_count_a_workload_once(shop: Shop, file: str) -> None
     printed = simian(shop, "coverage", *options).stdout
 
     shown = (shop.folder / file).read_text() if file else printed
-    assert "In 2 of 2 fleets: 1 of 2 opted-in workloads tested; 1 failing; 3 have not opted in" in shown
+    assert (
+        "In 2 of 2 fleets: 1 of 2 opted-in workloads tested, 0 of them measured; 1 failing; 3 have not opted in"
+        in shown
+    )
