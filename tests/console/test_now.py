@@ -189,7 +189,7 @@ def test_a_revert_that_fails_is_not_called_undone_and_waits_for_people(
             assert f"✗ Not reverted yet: 1 fault in run {run}." in visitor.post(f"/revert?run={run}").text
             until("it to be stuck", lambda: events(app, Phase.STUCK), 60, 0.05)
             page = visitor.get().text
-            assert f"{ACTIVE} node-cordon on node-a, still active after repeated revert attempts." in page
+            assert "✗ Fault active. node-cordon on node-a, still active after repeated revert attempts." in page
             attention = page.partition("Needs attention")[2]
             assert all(words in attention for words in ("✗ Failed", "Forbidden", "simian status"))
 

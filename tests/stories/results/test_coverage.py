@@ -339,4 +339,4 @@ def test_large_fleet_is_folded_only_in_a_terminal(tmp_path: Path) -> None:
     assert [name for name in FAILING if name not in folded] == []
     assert all(HEALTHY in done.stdout for done in expanded)
     assert len([line for line in piped if re.match(r"\w+/\S+ +\w+ ", line)]) == 20
-    assert len([line for line in piped if fleet.runs["ads/api"] in line and line.endswith("are ready")]) == 1
+    assert len([line for line in piped if fleet.runs["ads/api"] in line and line.endswith("were ready")]) == 1
