@@ -110,11 +110,8 @@ def update_notice(update: FailureUpdate, fleet: str, owners: Sequence[str]) -> N
     """Return the notification that a failure is closed, or that its retest left it open."""
     # The event's own target may belong to another tenant.
     event = replace(update.event, target="", data=EventData(owners=owners).data)
-    qualifier = ""
-    if update.result == "passed":  # pods that survive can close their failure, even if the run tested no client
-        is_tested = kind_for_owner(update.event, [update.workload]) == "passed"
-        qualifier = qualifier_for_owner(update.event, [update.workload]) if is_tested else "unmeasured"
-    notice = _explained_notice(event, fleet, qualified(update.result, qualifier), update.explanation, update.name)
+    label = qualified(update.result, update.qualifier)
+    notice = _explained_notice(event, fleet, label, update.explanation, update.name)
     notice = replace(notice, severity="info" if update.is_closed else "warning")
     return _with_failure(notice, update.failed, update.workload, owners, update.result)
 

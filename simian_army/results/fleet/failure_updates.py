@@ -12,7 +12,8 @@ from simian_army.core.util.values import Value
 from simian_army.ledger.ledger import SqlLedger
 from simian_army.results.base.explanation import Explanation
 from simian_army.results.base.phrases import short_names
-from simian_army.results.base.result import sentence
+from simian_army.results.base.result import qualified, sentence
+from simian_army.results.explain.outcome_explanations import kind_for_owner, qualifier_for_owner
 from simian_army.results.explain.outcomes import workload_results
 from simian_army.results.explain.retest_status import RetestStage, RetestStatus, retest_advice
 from simian_army.results.fleet.retest_requests import OwnersFailures, was_interrupted
@@ -26,6 +27,7 @@ class FailureUpdate(Value):
     """The effect of an ``event`` on a workload's failure in the outcome ``failed``. It names no other workload.
 
     ``result`` is ``passed`` or ``written off`` if the event closed the failure, and otherwise ``still open``.
+    ``qualifier`` is what a pass leaves unproven.
     """
 
     workload: str
@@ -33,6 +35,7 @@ class FailureUpdate(Value):
     event: AuditEvent
     result: str
     explanation: Explanation
+    qualifier: str = ""
 
     @property
     def is_closed(self) -> bool:
@@ -80,8 +83,12 @@ def _closure(failed: AuditEvent, workload: str, event: AuditEvent) -> FailureUpd
 
     retests = workload_results(event)[workload].retests or ()
     raised_limits = next((f", but {each.reason}" for each in retests if _has_caveat(each, failed.run)), "")
-    note = sentence(f"the workload withstood the {OutcomeData.of(event).fault} fault of run {event.run}{raised_limits}")
-    return FailureUpdate(workload, failed, event, "passed", Explanation(headline, notes=(note,)))
+    # Pods that survive can close their failure, even if the run tested no client.
+    is_tested = kind_for_owner(event, [workload]) == "passed"
+    qualifier = qualifier_for_owner(event, [workload]) if is_tested else "unmeasured"
+    label = qualified("passed", qualifier)
+    note = sentence(f"its {OutcomeData.of(event).fault} test in run {event.run} {label}{raised_limits}")
+    return FailureUpdate(workload, failed, event, "passed", Explanation(headline, notes=(note,)), qualifier)
 
 
 def _has_caveat(retest: Retest, run: str) -> bool:

@@ -80,6 +80,7 @@ def test_failure_and_its_fix_share_an_id(shop: Shop, to: Recipients) -> None:
     assert [notice["type"] for notice in to.operators.got] == ["failure"]
     assert f"simian analyse {run}" in to.operators.got[0]["message"]
     assert run in messages_of(shop, "ChaosTestFixed")["web"]
+    assert "passed (unmeasured)" in messages_of(shop, "ChaosTestFixed")["web"]
 
 
 def test_retest_that_leaves_the_failure_open_says_why_once(shop: Shop, to: Recipients) -> None:
