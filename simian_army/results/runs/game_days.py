@@ -192,11 +192,17 @@ def ended_step_result(state: str, reason: str, run: RunRecord, expect: str) -> R
         explanation = found.explanation
     else:  # the game day knew more than the run's events show
         explanation = replace(stored.explanation, details=found.explanation.details)
+    table = found.table
     failed_game_day_probe = state == BROKEN and run.steady_state is None
-    if failed_game_day_probe and explanation.users == NOT_MEASURED:
-        explanation = replace(explanation, users="")  # the run's events lack that probe's requests
+    if failed_game_day_probe:  # the run's events lack that probe's requests
+        explanation = _without_not_measured(explanation)
+        table = tuple(replace(row, explanation=_without_not_measured(row.explanation)) for row in table)
     stored = replace(stored, explanation=explanation, callers=found.callers, workloads=found.workloads)
-    return replace(stored, table=found.table, later=found.later) if found.table else stored.with_later(*found.later)
+    return replace(stored, table=table, later=found.later) if table else stored.with_later(*found.later)
+
+
+def _without_not_measured(explanation: Explanation) -> Explanation:
+    return replace(explanation, users="") if explanation.users == NOT_MEASURED else explanation
 
 
 def whole_day_result(measured: RunRecord) -> Result:
