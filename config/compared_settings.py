@@ -31,8 +31,11 @@ def compared_settings(loaded: LoadedConfig, *, dry_run: bool = False) -> Compare
     """
     settings = loaded.settings
     non_default = settings.given_values()
-    compared: dict[str, Any] = {key: non_default.get(key) for key in ("safety", "resilience", "calendars", "timezone")}
+    compared: dict[str, Any] = {key: non_default.get(key) for key in ("safety", "calendars", "timezone")}
     compared["monkeys"] = sorted(non_default.get("monkeys", ()), key=itemgetter("name"))
+    # An unused feature has no digest. Otherwise, another release would blame the file for a version mismatch.
+    if "resilience" in non_default:
+        compared["resilience"] = non_default["resilience"]
     if settings.journeys:  # a laptop may reach a journey at another `url`
         compared["journeys"] = {name: {**journey, "url": ""} for name, journey in non_default["journeys"].items()}
     for name, platform in settings.platforms.given.items():
