@@ -65,4 +65,5 @@ def _probed(probe: Json, port: list[object]) -> str:
             return "HTTP/2"
         return "TLS" if at(probe, "httpGet.scheme") == "HTTPS" else HTTP
     command = " ".join(map(str, at(probe, "exec.command") or ()))
-    return GRPC if re.search(rf"grpc.health.probe.*:{port[0]}\b", command) else ""
+    _, _, arguments = command.replace("_", "-").partition("grpc-health-probe")
+    return GRPC if str(port[0]) in re.findall(r":(\d+)\b", arguments) else ""
