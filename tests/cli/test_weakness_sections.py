@@ -23,7 +23,7 @@ def test_output_names_a_section_that_exists(capsys: pytest.CaptureFixture[str], 
     (section,) = sections(capsys, weakness)
     page, _, anchor = section.rpartition("#")
     assert anchor == weakness
-    assert f"\n## {weakness}\n" in Path(page).read_text()
+    assert f"\n### {weakness}\n" in Path(page).read_text()
 
 
 def test_weakness_from_another_version_has_no_section(capsys: pytest.CaptureFixture[str]) -> None:

@@ -164,7 +164,7 @@ def test_a_job_is_suspended_once_no_pod_is_active() -> None:
     kind, fault, _ = port.inject("job-suspend")
     assert FaultOptions.of(kind).stopped_by(fault) == "nobody"
     assert kind.blast_radius(fault) == Selector(
-        "pod", ("shop",), "app=web", (("ownedBy", fault.target.group),), facts=("preempts",)
+        "pod", ("shop",), "app=web", (("ownedBy", fault.target.group),), facts=("preempts", "node")
     )
     result = kind.observe(fault)
     assert (result.holds, result.under_way, result.detail) == (False, True, "the Job is suspended (active pods: 2)")

@@ -84,7 +84,9 @@ def test_only_faults_that_remove_the_pod_are_denied(shop: Shop, fault: str, targ
     shop.create(redis())
     shop.label("Namespace", "shop", OPT_IN, "enabled")
     shop.label("Node", "node-a", "topology.kubernetes.io/zone", "own")
-    shop.configure(monkey("chaos", fault, select=f"{{names: [{target}]}}"), safety="quorum: {keep: 0}")
+    # Redis has no callers, so the measurement check would deny scaling it to zero.
+    unmeasured = monkey("chaos", fault, select=f"{{names: [{target}]}}", callers="false")
+    shop.configure(unmeasured, safety="quorum: {keep: 0}")
 
     with shop.app(dry_run=True) as app:
         assert list(denials(run_monkey(app, "chaos"))) == (["data-loss"] if is_denied else [])
