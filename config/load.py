@@ -16,7 +16,7 @@ from simian_army.config.model import LocatedError, Vet, fields_of, keys_of
 from simian_army.config.monkey_section import MonkeySection
 from simian_army.config.reading import allow_any_plugin, read_section
 from simian_army.config.schema import SHORTEST_KEY, Settings
-from simian_army.config.yaml_text import LARGEST, InputFile, Lines, read_keys
+from simian_army.config.yaml_text import LARGEST, InputFile, Lines, read, read_keys
 from simian_army.core.util.errors import ConfigError, Mistake
 from simian_army.core.util.manual_pages import manual_page
 from simian_army.core.util.text import decode
@@ -34,6 +34,8 @@ _SECRET_KEY = re.compile(rf"{_FLEET_KEY.pattern}|ledger|observe\.token|serve\.to
 A shell-style ``${NAME}`` is rejected in these keys. It is never expanded, so the literal text would become the secret.
 """
 _TOP_LEVEL_KEY = re.compile(r"(\w+)(?:\[(\d+)\])?")
+_JOURNEYS_SECTION = re.compile(r"^journeys:.*(?:\n(?:[ \t\r#].*)?$)*", re.MULTILINE)
+"""The key, and the indented lines, empty lines and comments that follow it."""
 _NOTIFIER_PARAMETER = re.compile(r"notices\[\d+\]\.with\.")
 _STEP_TEXT = re.compile(r"journeys\.[^.]+\.steps\[\d+\]($|\.(request|headers|form|json|contains)\b)")
 _FILTER = re.compile(r"(monkeys|immune\.watch)\[\d+\]\.select\.")
@@ -184,7 +186,8 @@ def load_for_revert(path: Path, vet: Vet = allow_any_plugin) -> tuple[LoadedConf
     Raises:
         ConfigError: a section that a revert needs is invalid.
     """
-    document = replace(_read(path, vet), allows_blank_scopes=True)
+    document, syntax_errors = _read_despite_journeys(path, vet)
+    document = replace(document, allows_blank_scopes=True)
     mistakes: tuple[Mistake, ...] = ()
     while True:
         try:
@@ -193,7 +196,7 @@ def load_for_revert(path: Path, vet: Vet = allow_any_plugin) -> tuple[LoadedConf
             mistakes = mistakes or error.mistakes
             document = replace(document, values=_without(document.values, error))
         else:
-            return loaded, (*mistakes, *loaded.warnings)
+            return loaded, (*syntax_errors, *mistakes, *loaded.warnings)
 
 
 class _Document(Value):
@@ -253,6 +256,21 @@ class _Document(Value):
 def _read(path: Path, vet: Vet) -> _Document:
     values, lines, text = read_keys(path)
     return _Document(path, text, values, lines, vet)
+
+
+def _read_despite_journeys(path: Path, vet: Vet) -> tuple[_Document, tuple[Mistake, ...]]:
+    """Read a file, or else the file without its ``journeys`` section, together with that section's YAML errors.
+
+    Steps are full of braces and backslashes, and one missing pair of quotes makes the whole file invalid YAML.
+    """
+    text = read(path)
+    try:
+        values, lines, _ = read_keys(InputFile(path, text))
+    except ConfigError as error:
+        text = _JOURNEYS_SECTION.sub(lambda section: "\n" * section[0].count("\n"), text)  # keeps the line numbers
+        values, lines, _ = read_keys(InputFile(path, text))
+        return _Document(path, text, values, lines, vet), error.mistakes
+    return _Document(path, text, values, lines, vet), ()
 
 
 def _without(values: dict[str, Any], error: ConfigError) -> dict[str, Any]:

@@ -140,3 +140,13 @@ def test_a_missing_secret_blocks_neither_a_revert_nor_a_report(configure):
     assert loaded.settings.journeys == {}
     assert mistake.path == "journeys.order.steps[0].form.card"
     assert list(load_for_reading(file).settings.journeys) == ["order"]
+
+
+@pytest.mark.parametrize("line", ["form: {csrf: {{token}}}", "form: {card: ${env:CARD}}", 'contains: "\\d', "[["])
+def test_invalid_yaml_in_a_journey_does_not_block_a_revert(tmp_path, line):
+    journeys = f"journeys:\n  order:\n\n# a comment\n    steps:\n      - request: GET /\n        {line}\n"
+    file = tmp_path / "simian.yaml"
+    file.write_text(f"fleet: a\n{journeys}key: {'k' * 16}\nplatforms: {{kubernetes: {{embedded: true}}}}\n")
+    loaded, (mistake,) = load_for_revert(file)
+    assert loaded.settings.platforms.kubernetes.embedded
+    assert mistake.line >= 8
