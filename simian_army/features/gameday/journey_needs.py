@@ -102,13 +102,18 @@ class JourneyNeeds(Struct):
         settings = self.settings()
         lines = ["config:", *(f"  {line}" for line in settings)] if settings else []
         if self._without_permissions(sorted(self.faults)):
-            # The agent cannot read its values, so the list repeats the faults that people can inject today.
+            # The agent cannot read its values, so the list repeats the faults that people and monkeys can inject today.
+            monkeys = self.fleet.engine_context.monkeys.values()
+            scheduled = {name for monkey in monkeys for name in monkey.plugin.needs.faults}
             usable = [
-                name for name in self._kinds() if self._is_allowed_by_hand(name) or self.fleet.kinds.is_test(name)
+                name
+                for name in self._kinds()
+                if self._is_allowed_by_hand(name) or self.fleet.kinds.is_test(name) or name in scheduled
             ]
             denied = self._without_permissions(usable)
             granted = [name for name in usable if name not in denied]
-            lines += ["rights:", f"  faults: {_yaml_list([*granted, *sorted(self.faults)])}"]
+            faults = _yaml_list([*granted, *sorted(self.faults)])
+            lines += ["rights:", f"  faults: {faults}  # keep any other faults that you already list"]
         return lines
 
     def rbac_command(self) -> str:

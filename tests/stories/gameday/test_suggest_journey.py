@@ -133,7 +133,7 @@ def test_owners_refusal_is_never_overridden(store, label, value):
 
 def test_operator_gets_values_for_the_chart(store, monkeypatch):
     monkeypatch.setenv("SIMIAN_NAMESPACE", "simian-army")
-    granted = ("pod-evict", "scale-down", "service-outage")
+    granted = ("pod-delete", "pod-evict", "scale-down", "service-outage")
     monkeypatch.setattr(
         Kubernetes, "describe_missing_permissions", lambda _, kind, namespace: "" if kind.name in granted else namespace
     )
@@ -141,7 +141,7 @@ def test_operator_gets_values_for_the_chart(store, monkeypatch):
     faults = ["pod-evict", "scale-down", "service-latency", "service-outage"]
     assert settings_in(done.stdout) == {
         "config": {"safety": {"by_hand": {"faults": faults}}, "journeys": {"order": {"outages": True}}},
-        "rights": {"faults": faults},
+        "rights": {"faults": ["pod-delete", *faults]},  # a monkey uses it
     }
 
 
