@@ -99,6 +99,7 @@ def _source(fleet: Fleet, reach: JourneyReach, fault: Fault) -> VisitSource:
         known_uses=reach.named,
         optional_target=fault.target.id if group_label(fault.target) in reach.optional else "",
         allows_outages=journey.outages,
+        fingerprint=journey.fingerprint,
         meets_cut_off_pod=bool(fleet.kinds.criteria(fault).cut_port),
     )
 

@@ -26,6 +26,7 @@ class VisitSource(RequestSource, kw_only=True):
     - ``optional_target``: the ID of the fault's target, if the journey must work without its workload.
     - ``meets_cut_off_pod``: some visits reach a pod that the fault cuts off from a dependency.
     - ``allows_outages``: the journey lets a fault take a whole service away.
+    - ``fingerprint``: identifies the steps.
     """
 
     step_timeouts: tuple[float, ...]
@@ -33,6 +34,7 @@ class VisitSource(RequestSource, kw_only=True):
     optional_target: str = ""
     meets_cut_off_pod: bool = False
     allows_outages: bool = False
+    fingerprint: str = ""
 
     @property
     def has_long_timeout(self) -> bool:
@@ -72,6 +74,7 @@ class VisitStream(RequestStream):
             during=len(during),
             last_successes=tuple(round(at, 1) for at in successes[-BASELINE_VISITS:]),
             is_optional=target == self.source.optional_target,
+            fingerprint=self.source.fingerprint,
         )
 
     def _send_steadily(self) -> None:

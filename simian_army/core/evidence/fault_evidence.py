@@ -56,11 +56,15 @@ class UnschedulablePod(Value, omit_defaults=True):
         return f"pod {self.name} was still unschedulable after {self.seconds:.0f} s ({self.reason})"
 
 
-class SharedFailure(Value):
-    """A failure of a workload or a configured probe (``name``) that another run's fault may have caused too."""
+class SharedFailure(Value, omit_defaults=True):
+    """A failure of a workload or a configured probe (``name``) that another run's fault may have caused too.
+
+    It ``is_expected`` if that fault had taken a whole service away, so that its callers' requests were allowed to fail.
+    """
 
     name: str
     other_fault: str
+    is_expected: bool = False
 
 
 class FailedRequests(Value, omit_defaults=True):
@@ -181,6 +185,7 @@ class VisitEvidence(Value, omit_defaults=True):
     - ``last_successes``: the Unix times at which the latest visits began that succeeded before the revert.
     - ``is_optional``: the journey lists the fault's target as optional.
     - ``has_other_faults``: other faults of the same run could make it fail too.
+    - ``fingerprint``: the ``Journey.fingerprint`` of the steps that were sent.
     """
 
     journey: str
@@ -189,6 +194,7 @@ class VisitEvidence(Value, omit_defaults=True):
     last_successes: tuple[float, ...] = ()
     is_optional: bool = False
     has_other_faults: bool = False
+    fingerprint: str = ""
 
 
 class ProbeEvidence(Value, omit_defaults=True):

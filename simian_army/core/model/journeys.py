@@ -1,5 +1,7 @@
 """Journeys: what a user does, as a list of HTTP requests, and the workloads that the configuration names for each."""
 
+import hashlib
+import json
 import re
 from collections.abc import Callable, Iterable, Mapping
 from typing import Any
@@ -106,6 +108,12 @@ class Journey(Value):
     required: tuple[str, ...] = ()
     optional: tuple[str, ...] = ()
     outages: bool = False
+
+    @property
+    def fingerprint(self) -> str:
+        """A hash of what the steps send and expect, without secrets. Headers and time limits may differ on a laptop."""
+        steps = [(str(step), step.form, step.json, step.statuses, step.contains) for step in self.steps]
+        return hashlib.sha256(json.dumps(steps, sort_keys=True, default=str).encode()).hexdigest()[:12]
 
 
 class JourneyReach(Value):

@@ -32,6 +32,7 @@ class JourneyCell(Value):
 
     - ``state``: it ``lost`` visits if some failed without an outage, or within a tolerance.
     - ``delay_ms``: the fault's delay. ``added_ms``: by how much the median visit was ``slower``.
+    - ``fingerprint``: identifies the journey's steps at that time.
     """
 
     state: Literal["works", "slower", "lost", "fails"]
@@ -42,6 +43,7 @@ class JourneyCell(Value):
     delay_ms: int = 0
     added_ms: int = 0
     failed_step: str = ""
+    fingerprint: str = ""
 
 
 class JourneyRow(Value):
@@ -117,7 +119,9 @@ def build_journey_table(reach: JourneyReach, events: Iterable[AuditEvent], now: 
         row = JourneyRow(name, name == reach.start, name in reach.required, name in reach.optional)
         for column in (column for column in COLUMNS if (name, column) in cells):
             cell, revision = cells[name, column]
-            if why := why_outdated(cell.at, revision, reach.targets.get(name) or parse_group(name), now):
+            if cell.fingerprint not in ("", reach.journey.fingerprint):
+                row = replace(row, outdated={**row.outdated, column: "the journey's steps have changed"})
+            elif why := why_outdated(cell.at, revision, reach.targets.get(name) or parse_group(name), now):
                 row = replace(row, outdated={**row.outdated, column: why})
             else:
                 row = replace(row, **{column: cell})
@@ -146,7 +150,13 @@ def _cells_of(judged: AuditEvent, journey: str) -> Iterator[tuple[str, Column, J
     criteria = evidence.criteria
     workloads = [evidence.workloads[0].name]
     cell = JourneyCell(
-        "works", judged.run, judged.at, route.requests, route.failed, failed_step=route.visits.failed_step
+        "works",
+        judged.run,
+        judged.at,
+        route.requests,
+        route.failed,
+        failed_step=route.visits.failed_step,
+        fingerprint=route.visits.fingerprint,
     )
     column: Column
     if data.fault == OUTAGE_FAULT:

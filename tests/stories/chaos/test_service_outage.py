@@ -81,6 +81,9 @@ def test_the_first_outage_ends_it_and_is_the_answer(store):
     assert store.replicas("payment") == 2
     assert cell(store, "payment") == "fails"
 
+    store.configure(journey={"steps": ["GET /basket"]})
+    assert "outdated" in store.run("coverage", "--journey", "order").stdout
+
 
 def test_needed_service_that_is_listed_as_optional_fails_its_caller(store):
     store.configure(journey={"optional": ["store/payment"]})
