@@ -96,6 +96,15 @@ def test_refused_connections_yield_to_a_route_that_uses_the_target(callers, expe
     assert decide(evidence(workload(), CALLER, probes=(refused, *callers))).result == expected
 
 
+@pytest.mark.parametrize(("is_expected", "blocked"), [(True, set()), (False, {CART})])
+def test_route_that_another_runs_outage_broke_blocks_nobody(is_expected, blocked):
+    probes = (route(CART, state="broken"),)
+    shared = (SharedFailure(CART, "another", is_expected),)
+    verdict = decide(evidence(workload(), CALLER, probes=probes, shared_failures=shared))
+    assert verdict.result == "inconclusive"
+    assert verdict.blocked == blocked
+
+
 def test_shared_failure_excuses_no_other():
     shared = {"probes": (route(CART, state="broken"),), "shared_failures": (SharedFailure(CART, "another"),)}
     assert labels(evidence(workload(crashed=True), CALLER, **shared)) == ["failed", "failed", "inconclusive"]

@@ -417,7 +417,13 @@ class PodWatch(Struct):
                 if other.may_harm(workload) or is_elsewhere:
                     suspects.append(other)
         return [
-            Suspect(other.held.run, other.held.fault.target, is_judged=bool(other.finished), injected=other.injected)
+            Suspect(
+                other.held.run,
+                other.held.fault.target,
+                is_judged=bool(other.finished),
+                injected=other.injected,
+                removes_service=other.criteria.removes_service,
+            )
             for other in suspects
         ]
 

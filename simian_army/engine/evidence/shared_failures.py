@@ -29,12 +29,16 @@ SUSPECTED = Reason(Code.SHARED_FAILURE, "either this run or another one may have
 
 
 class Suspect(Value):
-    """A run's fault on a target. ``is_judged`` is True if its outcome is already stored."""
+    """A run's fault on a target. ``is_judged`` is True if its outcome is already stored.
+
+    ``removes_service`` is True if it takes a whole service away, to learn who needs it.
+    """
 
     run: Run
     target: Target
     is_judged: bool = False
     injected: datetime | None = None
+    removes_service: bool = False
 
     @property
     def key(self) -> Key:
@@ -69,7 +73,8 @@ class SharedFailures(Struct):
                 self._failures(witness.key).setdefault(name, NoticedFailure(self.context.clock.now()))
             return
 
-        self._share(witness, others[0], SharedFailure(name, _describe(others[0], witness.run)))
+        is_expected = any(other.removes_service and not other.is_judged for other in others)
+        self._share(witness, others[0], SharedFailure(name, _describe(others[0], witness.run), is_expected))
         self.end_run(witness.run.id, SUSPECTED)
         for other in others:
             self.end_run(other.run.id, SUSPECTED)

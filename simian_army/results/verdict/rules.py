@@ -122,7 +122,8 @@ def decide(evidence: FaultEvidence) -> FaultVerdict:
         result = "passed"
         reason = evidence.recovery_detail
 
-    blocked = _blamed(harm)  # even if another run may have been the cause
+    # A failure blocks even if another run may have been the cause, unless that run's outage made it an expected result.
+    blocked = _blamed(failure for failure in harm if not _is_expected(evidence, failure))
     if evidence.ending == "maybe not injected":
         blocked |= with_role(evidence, "target")
 
@@ -729,6 +730,16 @@ def _is_delayed_retest(evidence: FaultEvidence, route: ProbeEvidence) -> bool:
 
 
 # Helpers
+
+
+def _is_expected(evidence: FaultEvidence, failure: Failure) -> bool:
+    """Return True if a workload's requests failed during another run's outage of a whole service.
+
+    That run judges their recovery, because this one may stop measuring before the service is back.
+    """
+    expected = {shared.name for shared in evidence.shared_failures if shared.is_expected}
+    expected &= {workload.name for workload in evidence.workloads}  # a configured probe must hold even then
+    return failure.is_of_requests and failure.seen_in in expected
 
 
 def _shared(evidence: FaultEvidence) -> set[str]:
