@@ -113,9 +113,11 @@ class CaptureSection(Section):
     @field_validator("regex")
     @classmethod
     def _check_regex(cls, value: str) -> str:
+        import regex  # most configurations do not need it
+
         try:
-            re.compile(value)
-        except (re.PatternError, OverflowError, RecursionError) as error:
+            regex.compile(value)
+        except (regex.error, OverflowError, RecursionError) as error:
             raise ValueError(f"is not a valid regular expression: {error}") from None
         return value
 

@@ -20,6 +20,7 @@ from urllib.request import Request
 from uuid import uuid4
 
 import jmespath
+import regex
 from urllib3.util import parse_url
 
 from simian_army.core.model.journeys import UUID, Capture, JourneyStep, Template
@@ -32,6 +33,9 @@ from simian_army.platforms.probe_server import FORM
 
 LIMIT = 8 << 20
 """The most bytes of a response. Pages are larger than a probe's data, but each open visit holds one in memory."""
+
+SEARCH_SECONDS = 2.0
+"""The CPU time for a capture's search. A pattern that backtracks could take hours on a large error page."""
 
 _PATH_CHARACTERS = "/?:@!$&'()*+,;=%~[]"
 _KEEP_METHOD = (HTTPStatus.TEMPORARY_REDIRECT, HTTPStatus.PERMANENT_REDIRECT)
@@ -141,7 +145,10 @@ class Visit:
             if expected not in text and not (is_html and expected in _unescape(text)):
                 raise _StepError(f"returned {status} without the expected text", status)
         for name, capture in step.captures.items():
-            value = _find(capture, text, is_html=is_html)
+            try:
+                value = _find(capture, text, is_html=is_html)
+            except TimeoutError:
+                raise _StepError(f"returned {status}, but the search for `{name}` took too long", status) from None
             if value is None:
                 raise _StepError(f"returned {status} without a match for `{name}`", status)
             self._values[name] = value
@@ -228,7 +235,7 @@ def _find(capture: Capture, text: str, *, is_html: bool) -> Any:
             return None
         return None if value == [] else value  # a filter without a match
 
-    match = re.search(capture.regex, text)
+    match = regex.search(capture.regex, text, timeout=SEARCH_SECONDS, concurrent=True)
     value = match and match[1 if match.re.groups else 0]
     return _unescape(value) if value and is_html else value
 

@@ -120,6 +120,15 @@ def test_a_failed_step_ends_the_visit_and_reveals_nothing(visit, keys, reply, pr
     assert "/never" not in [request.path for request in requests]
 
 
+@pytest.mark.slow
+def test_a_pattern_that_backtracks_fails_its_step(visit, monkeypatch):
+    monkeypatch.setattr("simian_army.measuring.visit.SEARCH_SECONDS", 0.05)
+    step = {"request": "GET /", "capture": {"id": {"regex": r"(x|xx)+\d"}}}
+    result, _ = visit([step], [Reply(200, "x" * 1000)])
+    assert not result.fine
+    assert result.detail.endswith("the search for `id` took too long")
+
+
 @pytest.mark.parametrize(
     ("token", "step"),
     [

@@ -33,6 +33,7 @@ PUT_TOGETHER = {
     "simian_army.core.util.printed_commands",  # the escaped path of the configuration
     "simian_army.core.model.resilience.masking",  # the escaped values of a write
     "simian_army.cli.audit",  # the escaped name of a target
+    "simian_army.counters.discovery",  # the presets' matchers, with the escaped names of a Service
     "simian_army.core.model.reasons",  # a table, see patterns_in_tables
     "simian_army.judge.metrics.exports",  # the same
     "simian_army.features.resilience.harness.databases.mysql",  # the same
