@@ -48,7 +48,7 @@ def journey_traffic(fleet: Fleet, run: Run, fault: Fault) -> Iterator[RequestSou
         name = probe_name(reach.journey.name)
         if not is_covered:
             yield Reason(Code.UNREADABLE, f"{name}: it is unknown whether it covers this fault")
-        elif why := reach.obstacle or find_objection(fleet, reach):
+        elif why := reach.obstacle or find_objection(fleet, reach) or _read_own_halt(fleet, reach, fault):
             yield replace(why, text=f"{name}: {why}")
         elif reach.start and reach.start not in affected:
             yield _source_as_caller(fleet, reach, run, fault, paths)
@@ -130,6 +130,15 @@ def _limits(fleet: Fleet, workload: Target) -> OwnerLimits:
     own, of_pods = (workload.facts.get(key) or {} for key in (ANNOTATIONS, TEMPLATE_ANNOTATIONS))
     limits = read_owner_limits(own, of_pods, fleet.context.loaded.settings.safety.max_tolerance)
     return replace(limits, timeout=None)
+
+
+def _read_own_halt(fleet: Fleet, reach: JourneyReach, fault: Fault) -> Reason:
+    """Return a reason if a journey starts in a halted namespace. Unless it is the target's, no guard has read it."""
+    start = reach.targets.get(reach.start)
+    if start is None or start.scope == fault.target.scope:
+        return NO_REASON
+    halt = fleet.engine_context.halts.read_now(start.platform, {start.scope} - {""}).halt_for(start.scope)
+    return Reason(Code.OTHER, f"it gets no visits: {halt}") if halt else NO_REASON
 
 
 def _find_halt(fleet: Fleet, targets: Sequence[Target]) -> str:

@@ -181,6 +181,15 @@ def test_a_halt_during_the_baseline_ends_the_visits(store, monkeypatch):
     assert store.shop.evictions() == 0
 
 
+def test_a_halt_of_the_journeys_namespace_prevents_even_the_first_visit(store):
+    store.configure(required=["shop/web"])
+    change = json.dumps({"metadata": {"annotations": {"simian-army/halt": "a launch"}}}).encode()
+    headers = {"content-type": "application/merge-patch+json"}
+    store.shop.server.answer(Request("PATCH", "/api/v1/namespaces/store", change, headers))
+    assert store.run("inject", "pod-evict", "shop/web").returncode == DONE
+    assert store.orders == []
+
+
 def test_a_workload_that_allows_no_fault_gets_no_visits(store):
     change = json.dumps({"metadata": {"labels": {OPT_OUT: "true"}}}).encode()
     path = "/apis/apps/v1/namespaces/store/deployments/frontend"
