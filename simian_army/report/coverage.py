@@ -44,7 +44,7 @@ SELF_REPORTED = self_reports.TITLE
 SELF_REPORTED_HEADS = ("Workload", "Owner", "Result", "Details")
 SELF_REPORTED_CAVEAT = self_reports.CAVEAT
 NO_OWNER = "(no owner)"
-REASONS = "Why results are missing"
+REASONS = "Reasons for missing results"
 REASON_HEADS = ("State", "Tests", "Workloads", "Reason")
 
 STATUS_OF_STATE: Mapping[str, Status] = {

@@ -114,7 +114,11 @@ STATES = (
     State(active_fault, "shop/web", ("Fault active", "Stop this", "still active")),
     State(missing_pods, "shop/one", ("Add nodes", "has not recovered\\.", "next: repair")),
     State(outage, "shop/web", ("End the outage",)),
-    State(failure, "shop/web", ("record the cause", "✗ Failing", "1 failing", "not analysed\\b(?! yet)")),
+    State(
+        failure,
+        "shop/web",
+        ("record the cause", "✗ Failing", "1 failing", "not analysed\\b(?! yet)", "no fix recorded"),
+    ),
     State(weakness, "shop/web", ("open weakness", "✗ Failing", "1 failing")),
     State(disruption_budget, "shop/checkout", ("- Denied", "patch poddisruptionbudget", "not eligible")),
     State(missing_consent, "shop/search", ("- Not opted in", "kubectl [^:]*label deployment search")),
