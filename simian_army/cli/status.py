@@ -1,7 +1,7 @@
 """``simian status``: show the fleet's summary, its active faults and its upcoming runs."""
 
-from collections.abc import Callable, Iterator, Sequence
-from contextlib import ExitStack, closing, contextmanager, suppress
+from collections.abc import Iterator, Sequence
+from contextlib import ExitStack, suppress
 from datetime import datetime, timedelta, tzinfo
 from functools import partial
 from pathlib import Path
@@ -14,7 +14,6 @@ from simian_army.actions.cluster_agent import agent_with_other_ledger
 from simian_army.actions.fleet_state import WHEN, FleetState, active_faults, read_gaps, read_summary
 from simian_army.actions.recovered_faults import with_health_check
 from simian_army.agent.config_in_force import Leader, find_leader
-from simian_army.app.cached_read import CachedRead
 from simian_army.app.context import Context, open_context, read_config_for_reading
 from simian_army.app.halt_sources import open_halts
 from simian_army.app.limits import stage_tracker
@@ -30,6 +29,7 @@ from simian_army.core.events.payloads.faults import EndData, IntentData
 from simian_army.core.util.errors import SimianError
 from simian_army.core.util.printed_commands import simian
 from simian_army.core.util.text import one_line
+from simian_army.core.util.threads import in_background
 from simian_army.core.util.values import Value
 from simian_army.recovery.watchdog.state import BY_RECORD, KnownFault, WatchdogState, known_faults
 from simian_army.results.base.phrases import describe_halt, short_names
@@ -86,11 +86,8 @@ class _Status(Value):
 
 def _status(file: Path, *, as_json: bool, detail: Literal["none", "screen", "all"]) -> FleetResult:
     """Print the status of one fleet, and return a one-line summary."""
-    with open_context(read_config_for_reading(file)) as opened, ExitStack() as stack:
+    with open_context(read_config_for_reading(file)) as opened:
         context = with_health_check(opened)
-        is_embedded = context.loaded.settings.platforms.embedded  # those workloads belong to another process
-        has_count = detail != "none" and not (as_json or is_embedded)
-        count = stack.enter_context(_reading_count(context)) if has_count else None
         found = _read(context)
         state = found.state
         faults = active_faults(context, state.watchdog)
@@ -101,15 +98,23 @@ def _status(file: Path, *, as_json: bool, detail: Literal["none", "screen", "all
             output.dump(_as_json(context, found))
         elif detail != "none":
             output.say(headline(context.loaded.settings.fleet, summary), "bold")
-            if count:
-                output.say(count())
+            if _can_wait_for_count(context, state, faults) and not failing.error:
+                output.say(_read_count(context))
             _print(context, found, summary, faults, verbose=detail == "all")
         return _fleet_result(context.loaded.settings.fleet, state, summary)
 
 
-@contextmanager
-def _reading_count(context: Context) -> Iterator[Callable[[], str]]:
-    """Count the tested workloads in the background, and yield a function that waits briefly for the sentence."""
+def _can_wait_for_count(context: Context, state: FleetState, faults: Sequence[KnownFault]) -> bool:
+    """Return False in an emergency or if a read has failed, because the count takes seconds to read every workload."""
+    if context.loaded.settings.platforms.embedded:  # those workloads belong to another process
+        return False
+    is_urgent = faults or any(answer.halts for answer in state.halts)
+    has_failed_read = state.leader_error or state.watchdog.error or any(answer.trouble for answer in state.halts)
+    return not (is_urgent or has_failed_read)
+
+
+def _read_count(context: Context) -> str:
+    """Return the sentence that counts the tested workloads, waiting at most ``PATIENCE`` seconds."""
 
     def read() -> str:
         # `--json` starts faster without these.
@@ -120,14 +125,11 @@ def _reading_count(context: Context) -> Iterator[Callable[[], str]]:
             coverage = read_coverage(fleet)
         return coverage.totals.count + (", but not all could be read." if coverage.gaps else ".")
 
-    reading = CachedRead(read, context.clock)
-    reading.refresh(0.0)
-    with closing(reading):
-        yield (
-            lambda: (
-                reading.get(PATIENCE)[0] or f"The tested workloads could not be counted; see `{simian('coverage')}`."
-            )
-        )
+    try:
+        with output.working("counting the tested workloads ..."):
+            return in_background(read).result(PATIENCE)
+    except Exception:  # noqa: BLE001 - a plug-in may raise anything, and the rest of the status must still be shown
+        return f"The tested workloads could not be counted; see `{simian('coverage')}`."
 
 
 def _read(context: Context) -> _Status:

@@ -13,7 +13,7 @@ from simian_army.results.explain.outcomes import outcome_data
 from tests.console.visitor import visiting
 from tests.results.evidence import evidence, route, workload
 from tests.stories.failures import simian
-from tests.stories.shop import EVICT_PODS, NOON
+from tests.stories.shop import CORDON_NODES, EVICT_PODS, NOON, run_monkey
 
 pytestmark = pytest.mark.slow
 
@@ -79,3 +79,32 @@ def test_outdated_result_is_not_measured(shop):
     shop.clock.off = timedelta(0)
 
     assert json.loads(simian(shop, "coverage", "--json").stdout)["measured"] == 0
+
+
+def test_status_does_not_count_during_a_halt(shop):
+    shop.configure(EVICT_PODS)
+    simian(shop, "halt", "--reason", "incident 8")
+
+    shown = simian(shop, "status").stdout
+
+    assert "incident 8" in shown
+    assert "tested" not in shown
+
+
+def test_status_does_not_count_during_a_fault(shop):
+    shop.configure(CORDON_NODES)
+    with shop.app() as app:
+        run_monkey(app, "nodes")
+        shown = simian(shop, "status").stdout
+
+    assert "node-cordon" in shown
+    assert "tested" not in shown
+
+
+def test_status_does_not_count_in_a_failing_cluster(shop):
+    shop.configure(EVICT_PODS)
+    with shop.refusing("GET", code=503, message="etcd is down"):
+        shown = simian(shop, "status").stdout
+
+    assert "etcd is down" in shown
+    assert "tested" not in shown
