@@ -1,11 +1,13 @@
 """Find the workloads that a monkey may reach through their nodes, without listing the pods of each node in turn."""
 
 from collections.abc import Iterator, Mapping, Sequence
+from functools import cache
 from typing import NamedTuple
 
 from simian_army.core.model.entities import Fault, Selector, Target
 from simian_army.core.model.targets import is_harmed
 from simian_army.core.plugins.protocols import ConfiguredMonkey, Scene
+from simian_army.core.util.grouping import group_by
 from simian_army.core.util.values import replace
 from simian_army.engine.context import CheckContext
 from simian_army.engine.decisions.guards import ask_guard
@@ -13,11 +15,15 @@ from simian_army.safety.blast_radius import BlastRadiusGuard
 
 
 class ReachedPod(NamedTuple):
-    """A pod, a ``node`` whose faults would reach it, and the ``faults`` to which it has opted in."""
+    """A pod, a ``node`` whose faults would reach it, and the ``faults`` to which it has opted in.
+
+    The pod ``is_shielded`` if all pods of its workload share their nodes with pods that have not opted in.
+    """
 
     pod: Target
     node: Target
     faults: tuple[str, ...]
+    is_shielded: bool
 
 
 def find_reached_pods(
@@ -28,19 +34,28 @@ def find_reached_pods(
     Raises:
         PlatformError: the pods or a zone's nodes could not be read.
     """
-    namespace, is_namespaced, _ = only.removeprefix("pod ").partition("/")
-    if not faults or (only and not is_namespaced):
+    if not faults or (only and "/" not in only):
         return
     by_node = _faults_by_node(context, faults)
-    pods = monkey.platform.find(Selector("pod", (namespace or "*",), facts=("node", "phase", "mirror")))
-    exposed = (pod for pod in pods if pod.group and pod.facts.get("node") in by_node and is_harmed(pod))
-    seen = set[str]()
-    for pod in sorted(exposed, key=lambda pod: (pod.facts["node"], pod.name)):
-        if pod.group in seen or only not in ("", pod.group):
+    pods = monkey.platform.find(Selector("pod", ("*",), facts=("node", "phase", "mirror")))
+    exposed = [pod for pod in pods if pod.facts.get("node") in by_node and is_harmed(pod)]
+    exposed.sort(key=lambda pod: (pod.facts["node"], pod.name))
+    pods_by_node = group_by(exposed, lambda pod: pod.facts["node"])
+
+    @cache
+    def unopposed_faults(node: str) -> list[Fault]:
+        return [fault for fault in by_node[node] if _has_consent(context, monkey, fault, pods_by_node[node])]
+
+    for group, members in group_by(exposed, lambda pod: pod.group).items():
+        if not group or only not in ("", group):
             continue
-        seen.add(pod.group)
-        if allowed := [each for each in by_node[pod.facts["node"]] if _has_consent(context, monkey, each, pod)]:
-            yield ReachedPod(pod, allowed[0].target, tuple(each.kind for each in allowed))
+        pod = next((pod for pod in members if unopposed_faults(pod.facts["node"])), members[0])
+        unopposed = unopposed_faults(pod.facts["node"])
+        allowed = unopposed or [
+            fault for fault in by_node[pod.facts["node"]] if _has_consent(context, monkey, fault, [pod])
+        ]
+        if allowed:
+            yield ReachedPod(pod, allowed[0].target, tuple(each.kind for each in allowed), is_shielded=not unopposed)
 
 
 def _faults_by_node(context: CheckContext, faults: Sequence[Fault]) -> Mapping[str, Sequence[Fault]]:
@@ -56,7 +71,7 @@ def _faults_by_node(context: CheckContext, faults: Sequence[Fault]) -> Mapping[s
     return by_node
 
 
-def _has_consent(context: CheckContext, monkey: ConfiguredMonkey, fault: Fault, pod: Target) -> bool:
+def _has_consent(context: CheckContext, monkey: ConfiguredMonkey, fault: Fault, pods: Sequence[Target]) -> bool:
     scene = Scene(context.clock.now(), context.fleet, monkey.use, monkey.name, context.kinds.classify(fault))
-    scene = replace(scene, blast_radius=(pod,))
+    scene = replace(scene, blast_radius=tuple(pods))
     return all(ask_guard(guard, scene).allowed for guard in context.guards if guard.name == BlastRadiusGuard.name)

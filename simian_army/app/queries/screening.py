@@ -31,6 +31,7 @@ from simian_army.engine.select import pace_of
 from simian_army.forecast.labelled_faults import labelled_faults
 from simian_army.results.fleet import summary_codes as codes
 from simian_army.results.fleet.workload_view import MonkeyPlan, ScreenedWorkload, WorkloadConsent
+from simian_army.safety.blast_radius import BlastRadiusGuard
 from simian_army.scheduler.pacing import GUARD as PACE
 
 _UNKNOWN_AGE = datetime.min.replace(tzinfo=UTC)
@@ -197,9 +198,12 @@ def _plans_through_nodes(
     """Yield a pod and a plan for each workload that has opted in, and runs on an eligible node or in its zone."""
     nodes = [name for name, plan in own.items() if plan.code == codes.ELIGIBLE and targets[name].kind == "node"]
     faults = [Fault(kind, targets[name]) for name in nodes for kind in own[name].faults]
-    for pod, node, kinds in find_reached_pods(guards.context, guards.monkey, faults, only):
+    for pod, node, kinds, is_shielded in find_reached_pods(guards.context, guards.monkey, faults, only):
         plan = replace(own[group_label(node)], faults=kinds, role="affected", target=str(node))
-        yield pod, _without_denied_faults(guards, plan, node, pod)
+        plan = _without_denied_faults(guards, plan, node, pod)
+        if is_shielded and plan.code == codes.ELIGIBLE:
+            plan = _with_code(plan, BlastRadiusGuard.name)
+        yield pod, plan
 
 
 def _with_code(plan: MonkeyPlan, code: str) -> MonkeyPlan:

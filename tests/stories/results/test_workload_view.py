@@ -145,6 +145,11 @@ def add_webhook(shop: Shop, _app: App) -> None:
     shop.create({**kind, "metadata": {"name": "check"}, "webhooks": [hook]})
 
 
+def share_a_node(shop, _app):
+    shop.label("Node", "node-b", OPT_IN, "enabled")
+    shop.label("Deployment", "search", OPT_IN, "enabled")
+
+
 def share_a_zone(shop: Shop, _app: App) -> None:
     for node in ("node-a", "node-b"):
         shop.label("Node", node, "topology.kubernetes.io/zone", "one")
@@ -276,6 +281,13 @@ CASES = {
         ["Monkey nodes may inject node-drain on node node-a, which affects it"],
         monkeys=(monkey("nodes", "node-drain", select="{names: [node-a]}"),),
         has_next_run=True,
+    ),
+    "on a node with a workload that opted out": Case(
+        "not selected",
+        ["Monkey nodes cannot inject node-drain on node node-b, which affects it: .*not opted in"],
+        share_a_node,
+        name="shop/search",
+        monkeys=(monkey("nodes", "node-drain", select="{names: [node-b]}"),),
     ),
     "data loss in a drain": Case(
         "not selected",
