@@ -1,7 +1,8 @@
 """Starting and controlling a game day from the console. Only pause and stop work without `console.start`."""
 
+import sqlite3
 from collections.abc import Iterator
-from contextlib import contextmanager, nullcontext
+from contextlib import closing, contextmanager, nullcontext
 from pathlib import Path
 from threading import Event
 
@@ -10,10 +11,8 @@ import pytest
 from simian_army.agent.game_day_steps import GameDayPlan, Step
 from simian_army.app.context import open_context, read_config
 from simian_army.config.gameday import load_gameday
-from simian_army.console.game_day import buttons
 from simian_army.core.events.payloads.game_days import DayStartData
 from simian_army.core.model.waivers import Waiver
-from simian_army.core.util.errors import LedgerError
 from simian_army.core.util.threads import in_background
 from simian_army.features.gameday.build import known_names
 from simian_army.features.gameday.leader import DayOptions
@@ -248,11 +247,8 @@ def test_halt_rejects_a_pending_step_which_counts_as_halted(shop: Shop) -> None:
 
 @pytest.mark.slow
 @pytest.mark.parametrize("is_led_here", [True, False])
-def test_stop_reverts_although_the_ledger_refuses_the_command(shop, monkeypatch, is_led_here):
-    def refuse(*_):
-        raise LedgerError("database is locked")
-
-    monkeypatch.setattr(buttons, "give_order", refuse)
+def test_stop_reverts_although_the_ledger_is_locked(shop, monkeypatch, is_led_here):
+    monkeypatch.setattr("simian_army.ledger.sqlite.LOCK_TIMEOUT_MS", 2000)
     shop.configure(EVICT_PODS, more=MAY_START)
     file = write_day(shop, CORDON)
     with visiting(shop, file) as visitor, nullcontext() if is_led_here else led_elsewhere(shop, file):
@@ -260,9 +256,13 @@ def test_stop_reverts_although_the_ledger_refuses_the_command(shop, monkeypatch,
             press(visitor, "Start")
         until("the cordon", shop.cordoned, BUSY)
 
-        answer = press(visitor, "Stop this game day").text
+        stop = page_with(visitor, "until the revert").buttons["Stop this game day"]
 
-        until("the revert", lambda: not shop.cordoned(), BUSY)
+        with closing(sqlite3.connect(shop.folder / "simian.db", timeout=BUSY, isolation_level=None)) as other_process:
+            other_process.execute("BEGIN IMMEDIATE")
+            answer = visitor.post(stop).text
+            until("the revert", lambda: not shop.cordoned(), BUSY)
+
         assert ("may continue" in answer) is not is_led_here
 
 
@@ -281,3 +281,13 @@ def test_page_of_an_ended_day_names_a_fault_only_while_it_is_active(shop):
         )
         revert_all(app)
         assert "simian revert" not in visitor.get(PAGE, day=day.id).text
+
+
+@pytest.mark.slow
+def test_cancelled_pause_is_not_recorded_as_continuing(shop):
+    with offering(shop, CORDON, EVICT) as visitor:
+        press(visitor, "Start")
+        until("the cordon", shop.cordoned, BUSY)
+        press(visitor, "Pause before step 2")
+
+        assert "cancelled the pause before step 2" in press(visitor, "Do not pause before step 2").text

@@ -310,3 +310,8 @@ def test_reason_in_the_header_is_added_to_the_forms(shop, visitor):
     (address,) = re.findall(r'action="(/inject\?[^"]*)"', previewed.html)
     visitor.post(html.unescape(address), reason="OPS-7")
     assert "a drill; OPS-7" in visitor.get("/history").text
+
+
+def test_denial_of_an_empty_field_blames_the_default(visitor):
+    denial = preview(visitor, fault="scale-down", **{"set-to": ""})
+    assert "with its default. To allow it, set to to 3" in denial.text

@@ -17,6 +17,7 @@ from simian_army.platforms.kubernetes.api.request import FEW
 from simian_army.platforms.kubernetes.api.settings import ClusterSettings
 from simian_army.platforms.kubernetes.records.annotations import ApprovalAnnotations
 from simian_army.platforms.kubernetes.records.halts import HaltAnnotations
+from simian_army.testing import FakeClock
 from tests.platforms.kubernetes.grounds import Ground
 from tests.platforms.kubernetes.stub import FakeApi, connected, meta, obj, status
 from tests.stub_server import Reply, Request, serving
@@ -84,6 +85,17 @@ def ask[T](
         settings = ClusterSettings(url=server.url, page_size=2)
         with closing(HaltAnnotations.connect(settings, SystemClock(), confined)) as halts:
             return question(halts), server.requests
+
+
+def test_halt_without_managed_fields_is_dated_by_its_first_read():
+    clock = FakeClock()
+    api = FakeApi([obj("v1", "Namespace", meta("shop", annotations={HALT: "incident 8"}))])
+    with serving(api) as server, connected(server.url, clock=clock) as cluster:
+        halts = HaltAnnotations(cluster.client)
+        first = halts.on_namespaces(None)["shop"]
+        clock.advance(60)
+
+        assert halts.on_namespaces(None)["shop"].at == first.at
 
 
 def test_halts_of_all_namespaces_are_read_page_by_page_or_of_those_in_use_one_by_one() -> None:

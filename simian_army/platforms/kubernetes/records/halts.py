@@ -43,8 +43,8 @@ class HaltAnnotations(Value):
     """Reads and writes the annotations that halt the fleet. Reads are not retried, because callers poll.
 
     A halt's author and time come from the object's ``managedFields``, which name a client and not a user. Without
-    those, its time is when it was first read. If
-    ``confined`` lists namespaces, only those are read, with one request each.
+    those, its time is when it was first read. If ``confined`` lists namespaces, only those are read, with one request
+    each.
 
     Any method that calls the API server may raise ``Forbidden`` or ``PlatformError``. Methods that write may also raise
     ``Refused``.
