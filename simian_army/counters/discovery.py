@@ -26,7 +26,7 @@ FRESH = 120.0
 """The seconds for which a result serves later faults. Only faults trigger a refresh, so an idle agent sends none."""
 
 _SOURCE = "simian_source"
-_MATCHER = re.compile(r'(\w+)(=~|!~|!=|=)("(?:\\.|[^"\\])*")')
+_MATCHER = re.compile(r'\b(\w+)(=~|!~|!=|=)("(?:\\.|[^"\\])*")')
 
 
 class RecentTraffic(Value):

@@ -21,7 +21,7 @@ BASELINE_VISITS = 20
 
 OUTAGE_FAULT = "service-outage"
 
-_VARIABLE = r"\{\{\s*(?P<variable>[^{}]*?)\s*\}\}"
+_VARIABLE = r"\{\{(?P<variable>[^{}]*)\}\}"
 _PLACEHOLDER = re.compile(rf"{_VARIABLE}|\$\{{(?:env|file):[^}}]*\}}")
 
 
@@ -38,13 +38,13 @@ class Template:
     @property
     def variables(self) -> list[str]:
         """The names of the variables that the text uses."""
-        return re.findall(_VARIABLE, self._text)
+        return [name.strip() for name in re.findall(_VARIABLE, self._text)]
 
     @property
     def only_variable(self) -> str:
         """The variable's name if the text is nothing but one variable; otherwise empty."""
         match = re.fullmatch(_VARIABLE, self._text)
-        return match["variable"] if match else ""
+        return match["variable"].strip() if match else ""
 
     def fill(self, values: Mapping[str, str], escape: Callable[[str], str] = str) -> str:
         """Return the text with each variable and secret escaped and inserted. A value is never expanded again.
@@ -55,7 +55,7 @@ class Template:
 
         def insert(match: re.Match[str]) -> str:
             variable = match["variable"]
-            return escape(self._secrets[match[0]] if variable is None else values[variable])
+            return escape(self._secrets[match[0]] if variable is None else values[variable.strip()])
 
         return _PLACEHOLDER.sub(insert, self._text)
 
