@@ -15,7 +15,18 @@ from simian_army.engine import observe
 from simian_army.faults.kubernetes.node_cordon import NodeCordon
 from simian_army.forecast.lasting_denials import LastingDenials
 from simian_army.forecast.simulation import FireList, Simulation
-from tests.stories.shop import CORDON_NODES, DONE, EVICT_PODS, OPT_IN, Shop, monkey, run_monkey, skip_time, workload
+from tests.stories.shop import (
+    CORDON_NODES,
+    DONE,
+    EVICT_PODS,
+    OPT_IN,
+    Shop,
+    finish,
+    monkey,
+    run_monkey,
+    skip_time,
+    workload,
+)
 
 
 def printed(capsys: pytest.CaptureFixture[str], shop: Shop, **options: Any) -> str:
@@ -45,7 +56,7 @@ def test_the_runs_of_a_day_hit_what_was_planned(shop: Shop, budget: str, blackou
         happened = []
         for at, name in times.all(app.monkeys_by_name):
             skip_time(shop, app, max(0.0, (at - shop.clock.now()).total_seconds()))
-            app.fault_holder.tick()
+            finish(app)  # a fault counts against `per_group` until its verdict is stored
             taken = app.engine.fire(app.monkeys_by_name[name], at).taken
             happened.append((at, [hit.fault.target.id for hit in taken]))
     assert happened == planned
