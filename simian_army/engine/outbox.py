@@ -58,6 +58,13 @@ class Outbox(Struct):
         if any(event.key in keyed for event in self._waiting):
             self._keep()
 
+    def buffered_keys(self) -> set[str]:
+        """Return the keys of the events that this process or an earlier one has yet to write to the ledger."""
+        with self._waiting_lock:
+            waiting = tuple(self._waiting)
+        spooled, _ = self._read_spool()
+        return {event.key for event in (*waiting, *spooled)}
+
     def is_away(self) -> bool:
         """Return True if the ledger was unavailable at the last attempt."""
         return self._is_away

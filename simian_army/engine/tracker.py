@@ -61,7 +61,7 @@ from simian_army.engine.outbox import Outbox
 from simian_army.engine.revert import FaultUpdate
 from simian_army.measuring.request_stream import RequestStream
 from simian_army.measuring.run_measurements import FindCallerTraffic, MeasuredRun, RunMeasurements, seconds_to_recover
-from simian_army.results.explain.outcomes import overrule
+from simian_army.results.explain.outcomes import outcome_key, overrule
 
 if TYPE_CHECKING:  # only a fleet with counters imports it
     from simian_army.engine.evidence.real_work import RealWorkWatch
@@ -125,6 +125,7 @@ class FaultTracker:
         if self.counters:
             self._sources["counters"] = self.counters
         self._write = outbox.write
+        self._buffered_keys = outbox.buffered_keys
         self._shared = SharedFailures(context, outbox.write, end, active.records)
         self._verdicts = Verdicts(context, self.pods, self._shared, outbox.is_away)
         self._is_advancing = False
@@ -340,9 +341,13 @@ class FaultTracker:
             LedgerError: the ledger cannot be read.
         """
         ours = self._ended_here()
+        buffered = self._buffered_keys()  # before the ledger is read, because they may move there at any time
         unjudged = self.context.ledger.without_outcome()
         ours |= self._ended_here()  # meanwhile, other threads may have written outcomes and ended more faults
         abandoned = [(intent, end) for intent, end in unjudged if end and (intent.run, intent.target) not in ours]
+
+        # An outcome may be waiting in the spool. A second one would be logged and announced, but never stored.
+        abandoned = [(intent, end) for intent, end in abandoned if outcome_key(end.run, end.target) not in buffered]
 
         # A workload of the same name in this cluster says nothing about a fault in another cluster.
         platforms = self.context.kinds.platforms
