@@ -18,7 +18,7 @@ ADA = "ada@example.com (kubectl, self-declared)"
 
 CURRENT_AGENT = "from simian_army.cli import main; main()"
 AGENT_WITH_POLICY = (
-    "from simian_army.platforms.kubernetes import operator_policy as policy; "
+    "from simian_army.platforms.kubernetes.rights import operator_policy as policy; "
     f"policy.IN_CLUSTER = 'here'; policy.TIMEOUT = policy.TIMEOUT_TO_STOP = {BUSY}; {CURRENT_AGENT}"
 )
 """An agent that checks the operators' policy in the shop's cluster, and waits for a busy machine."""
