@@ -63,7 +63,7 @@ def test_outputs_agree(shop, monkeypatch, rule):
     assert f"pod-evict: {label}. " in simian("report", "--since", "1d").replace("\\", "")
     assert label in re.split(r"  +", re.search(r"^shop/web .*", simian("coverage"), re.MULTILINE)[0])
     with visiting(shop) as visitor:
-        until("the same result", lambda: f"pod-evict: {label}" in visitor.get("/workload", id="shop/web").text, BUSY)
+        until("the same result", lambda: f"pod-evict {label}" in visitor.get("/workload", id="shop/web").text, BUSY)
 
     findings = json.loads(simian("conform", "shop/web", "--json"))["findings"]
     assert any(finding["state"] == "proved" for finding in findings) is (label == "passed")
