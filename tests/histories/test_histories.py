@@ -13,7 +13,7 @@ from tests.histories.truth import draw_smooth_history
 SOURCES = (
     ("balancer", HISTORIES),
     ("counters", HISTORIES),
-    pytest.param("two_sources", HISTORIES // 2, marks=pytest.mark.slow),
+    pytest.param("two_sources", HISTORIES, marks=pytest.mark.slow),  # the same histories as for one source
     pytest.param("pushed_counts", HISTORIES // 2, marks=pytest.mark.slow),
     ("requests", HISTORIES),
     pytest.param("obscured", HISTORIES // 5, marks=pytest.mark.slow),
