@@ -27,7 +27,7 @@ def test_standby_grants_no_leader_lock(standby: Postgres) -> None:
     store = PostgresLeaseStore(standby.url("postgres"), "shop", "ann", SystemClock(), 15, waits_for_new_server=False)
     with pytest.raises(LedgerError, match="read-only"):
         store.acquire()
-    with pytest.raises(LedgerError, match="read-only"):
+    with pytest.raises(LedgerError, match="standby"):
         store.is_taken()
 
 
