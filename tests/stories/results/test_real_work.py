@@ -250,7 +250,8 @@ def test_fault_is_denied_during_an_outage(shop, prometheus):
 @pytest.mark.parametrize(("allowance", "is_denied"), [(1, True), (60, False)])
 def test_errors_are_excused_only_within_an_active_faults_allowance(shop, prometheus, allowance, is_denied):
     probed_faults.Blackhole(shop)
-    hole = monkey("hole", f"pod-blackhole, params: {{allowance: {allowance}}}", select="{labels: app=web}", hold="2m")
+    fault = f"pod-blackhole, params: {{allowance: {allowance}}}"
+    hole = monkey("hole", fault, select="{labels: app=web}", hold="2m", callers="false")  # none has opted in to it
     shop.annotate("Deployment", "api", "simian-army/dependencies", "web")
     configure(shop, prometheus, monkeys=[*MONKEYS, hole], cluster=probed_faults.CLUSTER)
     with shop.app() as app:
