@@ -49,6 +49,7 @@ _WITHOUT = {
     "httproutes": "Envoy Gateway's counters of real requests are not used",
     "grpcroutes": "Envoy Gateway's counters of real requests are not used",
     "endpointslices": "only selectors show which pods serve a Service, and a Service without one has no known callers",
+    "limitranges": "conformity rules cannot tell whether a namespace gives containers default requests",
     "list events": "some causes of failures, and preemptions by replacement pods, are not detected",
     "get configmaps": "a rollback cannot check that the ConfigMaps required by the earlier revision still exist",
 }
