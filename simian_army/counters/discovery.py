@@ -26,7 +26,7 @@ FRESH = 120.0
 """The seconds for which a result serves later faults. Only faults trigger a refresh, so an idle agent sends none."""
 
 _SOURCE = "simian_source"
-_MATCHER = re.compile(r'\b(\w+)(=~|!~|!=|=)("(?:\\.|[^"\\])*")')
+_MATCHER_PARTS = re.compile(r'\b(\w+)(=~|!~|!=|=)("(?:\\.|[^"\\])*")')
 
 
 class RecentTraffic(Value):
@@ -93,7 +93,7 @@ class Discovery(Struct):
 
     def _rising_series(self, preset: Preset) -> str:
         """Return the query for the distinct values of the labels that name a Service or a cluster."""
-        labels = {label for way in preset.services for label, _, _ in _MATCHER.findall(way)}
+        labels = {label for way in preset.services for label, _, _ in _MATCHER_PARTS.findall(way)}
         matchers = ", ".join(filter(None, (*self.matchers, preset.only)))
         rising = f"changes({preset.metric}{{{matchers}}}[{RECENT}s]) > 0"
         grouped = f"count by ({', '.join(sorted(labels.union(CLUSTER_LABELS)))}) ({rising})"
@@ -115,7 +115,7 @@ def _source_of(series: Series) -> str:
 def _test(matchers: str, service: CountedService) -> Callable[[Mapping[str, str]], bool]:
     """Return a function that evaluates a preset's matchers for one Service, as Prometheus would."""
     conditions = []
-    for label, operator, literal in _MATCHER.findall(service.fill(parse_selector(f"{{{matchers}}}"))):
+    for label, operator, literal in _MATCHER_PARTS.findall(service.fill(parse_selector(f"{{{matchers}}}"))):
         pattern = json.loads(literal) if "~" in operator else re.escape(json.loads(literal))
         conditions.append((label, re.compile(pattern), operator.startswith("=")))
     return lambda labels: all(
