@@ -142,6 +142,7 @@ def replaced_while_injecting(fleet: Fleet, monkey: str) -> Iterator[Agent]:
         with fleet.agent("two") as two:
             until("the second to lead", lambda: fleet.leader() == two.process.pid, 60)
             until("the intent to be ended", lambda: fleet.events(Phase.REVERTED), 60)
+            until("its verdict, which frees the budget", lambda: fleet.events(Phase.JUDGED), 60)
             yield one
             assert two.end() == 0
 
