@@ -32,7 +32,8 @@ def limits(maximum=MAXIMUM, **values):
 
 def source(limits, shortest_timeout=0.0, group="shop/Deployment/web"):
     address = ServiceAddress("shop/web", "127.0.0.1", 1, "/")
-    return ServiceClient(address, FakeClock(), "", shortest_timeout, limits).source(group)
+    route = ServiceClient(address, FakeClock(), "", shortest_timeout, limits).source(group)
+    return replace(route, read_stalls=lambda: 0.0)  # real stalls would move the fake clock
 
 
 def test_values_count_up_to_the_maximum():
