@@ -68,7 +68,7 @@ from tests.stories.held_import import hold_import
 imports = []
 
 def start_other_imports():
-    for name in ("api_schema", "transport"):
+    for name in ("manifests.api_schema", "api.transport"):
         imports.append(pool.submit(import_module, f"simian_army.platforms.kubernetes.{name}"))
     wait(imports, 1)  # until they are waiting for this thread's import
 
