@@ -6,7 +6,9 @@ from simian_army.core.evidence.causes import CauseCode, FailureCause
 from simian_army.core.model.entities import Target
 from simian_army.core.model.targets import group_as_target
 from simian_army.core.util.printed_commands import is_kind, kubectl, simian
-from simian_army.results.base.explanation import Advice
+from simian_army.core.util.values import replace
+from simian_army.results.base.advice import RECORD_CAUSE
+from simian_army.results.base.explanation import Advice, Explanation
 from simian_army.results.base.phrases import short_names
 from simian_army.results.explain.cloud_causes import cloud_advice
 
@@ -100,6 +102,14 @@ def to_end_outage(names: Sequence[str]) -> Advice:
         return Advice(END_OUTAGE)
     pods = kubectl("get pods --namespace {} --sort-by .metadata.creationTimestamp", workload.scope)
     return Advice(f"{END_OUTAGE}; start with the newest pods", pods)
+
+
+def with_pending_analyses(explanation: Explanation, pending: Sequence[Advice]) -> Explanation:
+    """Replace the step that asks for a cause with the ``pending`` ones. Without any, drop ``END_OUTAGE`` too."""
+    steps = [step for step in explanation.next if step.text != RECORD_CAUSE]
+    if not pending:
+        steps = [step for step in steps if not step.text.startswith(END_OUTAGE)]
+    return replace(explanation, next=(*steps, *pending))
 
 
 def advice_for_user_errors(name: str) -> list[Advice]:

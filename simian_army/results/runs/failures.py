@@ -31,12 +31,12 @@ from simian_army.core.util.text import join_first, quoted
 from simian_army.core.util.values import Value, replace
 from simian_army.ledger.latest_outcomes import find_latest_outcomes
 from simian_army.ledger.ledger import SqlLedger
-from simian_army.results.base.advice import RECORD_CAUSE, to_record_cause
+from simian_army.results.base.advice import to_record_cause
 from simian_army.results.base.explanation import Advice, Explanation
 from simian_army.results.base.measurements import conclusion_of
 from simian_army.results.base.phrases import short_names, workload_names
 from simian_army.results.base.result import sentence
-from simian_army.results.explain.cause_advice import END_OUTAGE
+from simian_army.results.explain.cause_advice import with_pending_analyses
 from simian_army.results.explain.later_events import END_PHASES, describe_late_end, without_repairs
 from simian_army.results.explain.outcome_explanations import explain_block, explain_for_owner, explain_outcome
 from simian_army.results.explain.outcomes import fault_id, outcome_kind, workload_results
@@ -377,9 +377,7 @@ def _explain(workload: str, judged: AuditEvent, analyses: Sequence[AuditEvent], 
 
     analysis = to_record_cause(judged.run, data.cause_of(workload), target)
     is_done = is_analysed(workload, judged, analyses)
-    steps = [step for step in explanation.next if step.text != RECORD_CAUSE]
-    steps = [step for step in steps if not step.text.startswith(END_OUTAGE)] if is_done else [*steps, analysis]
-    explanation = replace(explanation, next=tuple(steps))
+    explanation = with_pending_analyses(explanation, [] if is_done else [analysis])
     failure = WorkloadFailure(workload, judged.run, judged.at, data.fault, explanation, analysis.command, target)
     recorded = (AnalysisData.of(each) for each in analyses if each.run == judged.run and each.seq >= judged.seq)
     own = [each for each in recorded if each.workload in ("", workload)]

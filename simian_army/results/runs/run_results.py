@@ -35,7 +35,7 @@ from simian_army.results.base.run_record import (
 )
 from simian_army.results.base.workload_rows import SEE_ALL, WorkloadRow
 from simian_army.results.explain.caller_notes import caller_notes, stranded_callers, traffic_caveats
-from simian_army.results.explain.cause_advice import END_OUTAGE
+from simian_army.results.explain.cause_advice import with_pending_analyses
 from simian_army.results.explain.denials import NAMED, denials_text, explain_denial, findings_text, gaps_text
 from simian_army.results.explain.fault_results import fault_result
 from simian_army.results.explain.measuring_advice import advise_measuring
@@ -71,11 +71,8 @@ def run_result(run: RunRecord) -> Result:
     If any fault was injected, denials of other faults are noted, but do not affect the result.
     """
     found = _rollout_result(run, run.rollout) if run.rollout else _monkey_result(run)
-    steps = [step for step in found.explanation.next if step.text != RECORD_CAUSE]
-    if len(steps) < len(found.explanation.next):
-        analyses = _analysis_steps(run)
-        steps = [step for step in steps if analyses or not step.text.startswith(END_OUTAGE)]
-        found = replace(found, explanation=replace(found.explanation, next=(*steps, *analyses)))
+    if any(step.text == RECORD_CAUSE for step in found.explanation.next):
+        found = replace(found, explanation=with_pending_analyses(found.explanation, _analysis_steps(run)))
     found = found.with_notes(*run.notes)
     if waiver := run.fired.waiver:
         found = found.with_notes(waiver.note)
