@@ -34,6 +34,7 @@ from simian_army.core.events.payloads.runs import FailureData, SkipData
 from simian_army.core.model.entities import Json
 from simian_army.core.model.protocol_version import COMMAND, describe_mismatch
 from simian_army.core.model.reasons import Code, Reason
+from simian_army.core.plugins.discovery import describe_error
 from simian_army.core.plugins.protocols import ConfiguredMonkey
 from simian_army.core.util.errors import LedgerError, Refused, SimianError, UsageError
 from simian_army.core.util.log import info
@@ -333,7 +334,7 @@ class Agent(Struct):
     def failed(self, name: str, at: datetime, error: BaseException) -> None:
         """Record that a run raised an error."""
         run = self.engine.new_run(self.monkeys[name], at)
-        self._record(Phase.FAILED, run, FailureData(error=f"{type(error).__name__}: {error}"))
+        self._record(Phase.FAILED, run, FailureData(error=describe_error(error)))
 
     def _is_in_ledger(self, name: str, at: datetime) -> bool:
         """Return whether the run has started, failed or been skipped. Times repeat after the clock is set back."""

@@ -10,6 +10,7 @@ from msgspec import Struct, field
 from simian_army.agent.failure_watcher import FailureWatcher
 from simian_army.core.events.event import Phase, Run
 from simian_army.core.events.payloads.runs import FailureData, RunData
+from simian_army.core.plugins.discovery import describe_error
 from simian_army.core.plugins.protocols import ConfiguredMonkey
 from simian_army.core.util.errors import LedgerError
 from simian_army.core.util.values import Value, replace
@@ -95,7 +96,7 @@ class RetestSeries(Struct):
             raise
         except Exception as error:  # noqa: BLE001 - a plug-in may raise anything, and must not do so every second
             run = self.engine.new_run(self.failures.monkeys.by_name[name], context.clock.now())
-            failure = FailureData(error=f"{type(error).__name__}: {error}")
+            failure = FailureData(error=describe_error(error))
             context.ledger.append(context.event_factory.create(Phase.FAILED, run, payload=failure))
             return None
         self.on_run(fired.run.id)
