@@ -44,10 +44,12 @@ DELETED = (
     "kubernetes/aio",
     *(f"cel_expr_python/ext/ext_{name}.*" for name in ("bindings", "encoders", "math", "proto")),
     "apprise/**/*.po",
-    "icalendar/tests",
+    "boto*/**/examples-1.json*",
+    "*/tests",
     "recurring_ical_events/test",
 )
-"""Files that nothing here reads: half of the Kubernetes client, some CEL extensions, translation sources and tests."""
+"""Files that nothing here reads: half of the Kubernetes client, some CEL extensions, translation sources, the examples
+for boto3's manual, and tests."""
 
 
 def build(file: Path, name: str, wheel: Path, architectures: Sequence[str] = debian.ARCHITECTURES) -> None:
