@@ -5,7 +5,7 @@ from collections.abc import Callable, Sequence
 from concurrent.futures import wait
 from math import inf
 from operator import attrgetter
-from statistics import median
+from statistics import median, median_low
 
 from msgspec import Struct, field
 
@@ -20,7 +20,10 @@ MOST_OPEN = 5
 """The most requests to one route that may outlast their timeout at once. Each ties up a worker of the caller."""
 
 FIRST_REQUESTS = 3
-"""The number of first requests whose fastest stands for the start of a delay. A busy node only ever adds time."""
+"""The number of first requests whose median stands for the start of a delay.
+
+A busy node can slow one of them, and one whose retry still reaches a real pod feels only a part of the delay.
+"""
 
 
 class SlowRequestTimer(Struct):
@@ -79,7 +82,7 @@ def summarise_times(
         fault.effect,
         responses=_spread(times),
         errors=_spread([_ms(each) for each in complete if each.has_failed]),
-        first_ms=min(times[:FIRST_REQUESTS], default=0.0),
+        first_ms=median_low(times[:FIRST_REQUESTS]) if times else 0.0,
         last_ms=median(last_third) if times else 0.0,
         timed=len(timed),
         unanswered=sum(each.error == "timed out" for each in timed),

@@ -47,6 +47,11 @@ CASES = {
     ),
     "three calls in series": (CauseCode.SERIAL_CALLS, 800, lambda _: (200, 2.41)),
     "six tries of 250 ms": (CauseCode.SERIAL_CALLS, 300, lambda _: (503, 1.5)),
+    "the first retry reaches a real pod": (
+        CauseCode.SERIAL_CALLS,
+        400,
+        lambda number: (504, 1.21) if number else (200, 0.42),
+    ),
     "no response": (CauseCode.DEPENDENCY_HANG, 1200, lambda _: (200, 10)),
     "instant errors": (CauseCode.UNKNOWN, 300, lambda _: (503, 0.006)),
     "one call outlasts our timeout": (CauseCode.UNKNOWN, 2500, lambda _: (200, 2.51)),
