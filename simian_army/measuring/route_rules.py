@@ -32,7 +32,7 @@ from simian_army.measuring.outages import (
 from simian_army.measuring.owner_limits import DEFAULT_TIMEOUT, NO_LIMITS, TOLERANCE, OwnerLimits
 from simian_army.measuring.partial_outage import HANG
 from simian_army.measuring.timeline import FaultTimeline
-from simian_army.measuring.usual_errors import exceeds_usual_rate
+from simian_army.measuring.usual_errors import exceeds_usual_rate, fails_at_limited_rate
 from simian_army.results.base.measurements import SteadyStateResult
 from simian_army.results.base.sent_requests import SentRequest, Unit
 
@@ -78,6 +78,7 @@ class RouteLimits(Value):
     - ``recovers_by``: the Unix time until which a configured probe may fail, because of its ``recovers_within``.
     - ``steps``: how many HTTP requests count as one, as in a journey's visit.
     - ``is_journey``: its requests are visits. Its role is ``configured`` if the journey starts at no workload.
+    - ``is_slowed``: we lowered its request rate, as after a 429 response.
     """
 
     role: Literal["service", "caller", "configured", "cut-off pod", "sibling"] = "service"
@@ -87,6 +88,7 @@ class RouteLimits(Value):
     recovers_by: float = -inf
     steps: int = 1
     is_journey: bool = False
+    is_slowed: bool = False
 
 
 class Finding(Value):
@@ -234,6 +236,8 @@ class _Route(Value):
         """Return True if the failures among these requests are too many for the route's own rate of errors."""
         reconnecting = set(map(id, self._worst_reconnection()))
         suspects = [request for request in suspects if id(request) not in reconnecting]
+        if fails_at_limited_rate(suspects, is_slowed=self.limits.is_slowed):
+            return True
         first_suspect = next((request.at for request in suspects if request.has_failed), inf)
         began = min((first_suspect, *(fault.earliest_harm for fault in self.faults)))
         position = bisect_left(self.requests, began, key=attrgetter("at"))

@@ -306,8 +306,10 @@ class SteadyStateRecord(Struct):
         timelines = self._timelines_for(template.probe)
         current = self.event_factory.clock.now().timestamp()
         recovers_by = -inf if template.grace is None else current - passed + template.grace
-        limits = replace(_limits(stream.source), recovers_by=recovers_by)
+        limits = replace(_limits(stream.source), recovers_by=recovers_by, is_slowed=bool(stream.slowed))
         verdict = judge_route(list(stream.history), limits, timelines, now or current)
+        if stream.is_throttled:  # the history omits 429s, so its last failure may be long past
+            verdict = replace(verdict, is_still_failing=False)
 
         waits = [limits.owner.tolerance or 0, template.grace or 0, *(each.recovery_limit for each in timelines)]
         is_outranked = template.probe in self.causes and not self.decided_by(template.probe)

@@ -5,6 +5,7 @@ the route's other requests, by a test that allows for how few those are.
 """
 
 from collections.abc import Iterator, Sequence
+from itertools import pairwise
 from math import exp, lgamma
 
 from simian_army.measuring.outages import FAILURES
@@ -39,9 +40,6 @@ def exceeds_usual_rate(
     once the expected failures are left out.
     """
     failed = [request for request in suspects if request.has_failed]
-    if any(request.pace == "limited" for request in failed):  # too few requests to estimate a rate
-        return True
-
     baseline = max(SHORTEST_BASELINE, len(earlier))
     earlier_failures = sum(request.has_failed for request in earlier)
     places, total = _place_failures(later, set(map(id, failed)))
@@ -57,6 +55,16 @@ def exceeds_usual_rate(
     if sent < ONSET_REQUESTS or len(places) < ONSET_SHARE * sent:
         return False
     return chance_of_split(len(places), sent, earlier_failures, baseline + places[0]) < ONSET_CHANCE
+
+
+def fails_at_limited_rate(suspects: Sequence[SentRequest], *, is_slowed: bool) -> bool:
+    """Return True if a route failed while it got too few requests to estimate its own rate of errors.
+
+    A probe with ``rate: 0`` must never fail. If we lowered the rate, one failure may be an isolated error.
+    """
+    if is_slowed:
+        suspects = [request for previous, request in pairwise(suspects) if previous.has_failed]
+    return any(request.has_failed and request.pace == "limited" for request in suspects)
 
 
 def chance_of_split(affected: int, sent: int, control_affected: int, control_sent: int) -> float:

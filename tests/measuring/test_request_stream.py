@@ -126,6 +126,27 @@ def test_a_429_restores_the_low_rate_and_does_not_count():
     assert (page.stream.totals().failed, page.stream.totals().sent) == (0, 11)
 
 
+def rate_limited_page(*failures):
+    """Return a page that responds with 429 once, and then gets a request every two seconds."""
+    return Page(lambda at: THROTTLED if at == 1 else ERROR if round(at) in failures else OK)
+
+
+def test_one_error_under_a_rate_limit_neither_passes_nor_fails():
+    page = rate_limited_page(5)
+    assert not page.breaks(slow_samples=6)
+    assert page.record.conclude().result == "inconclusive"
+
+
+def test_two_errors_in_a_row_under_a_rate_limit_fail():
+    assert rate_limited_page(5, 7).breaks(slow_samples=6)
+
+
+def test_an_outage_that_ends_in_429s_is_not_called_still_failing():
+    page = Page(lambda at: OK if at < 1 else ERROR if at < 3 else THROTTLED)
+    assert page.breaks(slow_samples=6)
+    assert not page.record.probes["page"].is_still_failing
+
+
 def test_rate_0_keeps_the_low_rate():
     page = Page(lambda _: OK, rate=0)
     page.breaks(slow_samples=2)
