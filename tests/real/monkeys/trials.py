@@ -13,6 +13,7 @@ from pathlib import Path
 
 from simian_army.core.events.event import AuditEvent, Phase
 from simian_army.core.events.payloads.results import OutcomeData
+from simian_army.core.model.owner_retests import PLACEHOLDER
 from simian_army.core.util.printed_commands import CONTEXT
 from simian_army.injector import qdisc
 from simian_army.results.base.result import qualified
@@ -31,6 +32,8 @@ from tools.weaknesses.testbed import Testbed
 
 BASELINE_SECONDS = 5
 SETTLE_SECONDS = 300
+OTHER_FAULT_BEGINS = "is still being injected"
+"""The quorum denies every fault for a moment while another scenario's drain or scale-down begins."""
 OPT_IN = {"simian-army/chaos": "enabled", "simian-army/latency": "enabled"}
 NO_REQUESTS = {"traffic": False, "callers": False}
 """Each case names the test requests that it needs, because some show what the other evidence proves alone."""
@@ -136,6 +139,9 @@ def _run_case(release: Release, testbed: Testbed, users: Traffic, name: str, cas
     pause(BASELINE_SECONDS)
     started = CLOCK.now().timestamp()
     finished = _run_monkey(release, testbed, name, case)
+    if OTHER_FAULT_BEGINS in finished.verdict.get("reason", ""):
+        pause(BASELINE_SECONDS)
+        finished = _run_monkey(release, testbed, name, case)
     ended = CLOCK.now()
     requests = users.results()
     confirmation = case.confirm(testbed) if case.confirm else None
@@ -205,9 +211,10 @@ def _run_commands(
 
     `simian analyse` is one of them, so the workloads may get faults again afterwards.
     """
+    filled_in = {CONTEXT: release.node.context, PLACEHOLDER: "a planted weakness"}
     results = dict[str, bool]()
     for command in commands:
-        words = [release.node.context if word == CONTEXT else word for word in shlex.split(command)]
+        words = [filled_in.get(word, word) for word in shlex.split(command)]
         is_test = "test" in words
         if is_test:
             if not case.is_testable or not _claim_test(release, name, words):
