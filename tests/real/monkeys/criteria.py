@@ -141,7 +141,8 @@ def _misjudged_workloads(trial: Trial) -> Iterator[str]:
     tested = {"passed": case.passed, "failed": case.failed}.get(word, ())
     expected = dict.fromkeys(tested, word)
     yield from _differences("the run", trial.workloads, expected | dict.fromkeys(case.only_measured, "passed"))
-    yield from _differences("coverage", trial.coverage, expected | dict.fromkeys(case.still_failed, "failed"))
+    earlier = dict.fromkeys(case.still_failed, "failed") | dict.fromkeys(case.still_passed, "passed")
+    yield from _differences("coverage", trial.coverage, expected | earlier)
     yield from (f"{name} is not proved" for name in case.proved if name not in trial.proved)
 
 

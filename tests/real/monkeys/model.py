@@ -55,6 +55,8 @@ class Case:
     """The callers that pass only because they were measured, which ``coverage`` does not count as a test."""
     still_failed: Collection[str] = ()
     """The workloads whose earlier failure this run must not close."""
+    still_passed: Collection[str] = ()
+    """The workloads that an earlier case passed, and that this run does not test."""
     proved: Collection[str] = ()
     """Workloads that ``conform`` must call proved by this run."""
     causes: Collection[CauseCode] = (CauseCode.UNKNOWN,)

@@ -53,6 +53,7 @@ def test_correct_results_meet_all_criteria():
         (replace(SOUND, coverage={"web": "passed", "redis": "passed (unmeasured)"}), "its own result"),
         (replace(SOUND, proved=[]), "its own result"),
         (replace(WEAK, case=replace(WEAK.case, still_failed=["redis"])), "its own result"),
+        (replace(SOUND, case=replace(SOUND.case, still_passed=["redis"])), "its own result"),
         (replace(WEAK, coverage={"web": "passed"}), "plainly passed"),
         (replace(WEAK, proved=["web"]), "plainly passed"),
         (replace(WEAK, requests=OUTAGE), "the outage fails"),

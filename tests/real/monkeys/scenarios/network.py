@@ -76,7 +76,8 @@ SCENARIOS = (
     Scenario(
         "dns-sound",
         {"web": pooled_caller(_ALIAS, REDIS, FALLBACK="1")},
-        [Case("new-pod", "sound", _DNS, ["passed"], "nothing", passed=["web"], during=delete_pod)],
+        # The fallback hides the fault from the route, so nothing shows that the route uses the store.
+        [Case("new-pod", "sound", _DNS, ["passed (partly measured)"], "nothing", passed=["web"], during=delete_pod)],
         fixtures=[_alias_for_redis],
     ),
 )

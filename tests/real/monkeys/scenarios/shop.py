@@ -17,8 +17,6 @@ from tools.weaknesses.testbed import Testbed
 
 PORT = 8080
 JOURNEY_NAMESPACE = "monkeys-shop-journey"
-_SMALL = {"requests": {"cpu": "10m"}}
-"""With the usual request, the shop's pods would leave the other scenarios no room."""
 
 
 def _contents() -> Contents:
@@ -30,12 +28,12 @@ SHOP = Image("shop", _contents, go_version)
 
 def _role(name: str, *dependencies: str) -> Service:
     addresses = {f"{dependency.upper()}_ADDR": f"{dependency}:{PORT}" for dependency in dependencies}
-    return Service(SHOP.name, replicas=2, env={"ROLE": name, **addresses}, container={"resources": _SMALL})
+    return Service(SHOP.name, replicas=1, env={"ROLE": name, **addresses})
 
 
 def _grpc(name: str, *dependencies: str) -> Service:
     probe = {"readinessProbe": {"grpc": {"port": PORT}, "periodSeconds": 2, "timeoutSeconds": 3}}
-    return replace(_role(name, *dependencies), container={"resources": _SMALL, **probe})
+    return replace(_role(name, *dependencies), container=probe)
 
 
 _LEAVES = ("payment", "shipping", "email", "analytics")
@@ -45,6 +43,9 @@ WORKLOADS = {
     "checkout": _grpc("checkout", "cart", *_LEAVES),
     FRONTEND: _role(FRONTEND, "cart", "checkout"),
 }
+"""One pod of each service, because more would leave the other scenarios no room."""
+_EVICTED = {name: replace(WORKLOADS[name], replicas=2) for name in ("cart", "checkout", "payment")}
+"""The services that lose a pod, to an eviction or to the restart of a slow dependency's callers."""
 
 ORDER = {
     "workload": f"{JOURNEY_NAMESPACE}/{FRONTEND}",
@@ -92,27 +93,8 @@ def _outage_cell(table: Obj, workload: str) -> str:
 SCENARIOS = (
     Scenario(
         "shop",
-        WORKLOADS,
+        WORKLOADS | _EVICTED,
         [
-            # /products uses checkout, but never reaches payment.
-            Case(
-                "unused",
-                "sound",
-                chaos("pod-evict", "payment-*", callers=True),
-                ["passed (partly measured)"],
-                "nothing",
-                passed=["payment"],
-                only_measured=[FRONTEND],
-            ),
-            Case(
-                "slow-shipping",
-                "sound",
-                _slow("shipping", 300),
-                ["passed"],
-                "slower",
-                passed=["shipping", "checkout"],
-                only_measured=[FRONTEND],
-            ),
             Case(
                 "slow-redis",
                 "weak",
@@ -123,6 +105,27 @@ SCENARIOS = (
                 causes=TIMED_OUT,
                 mentions=["web → cart → redis"],
                 is_testable=False,
+            ),
+            # /products uses checkout, but never reaches payment. It stands in for checkout, and does not test web.
+            Case(
+                "unused",
+                "sound",
+                chaos("pod-evict", "payment-*", callers=True),
+                ["passed (partly measured)"],
+                "nothing",
+                passed=["payment"],
+                only_measured=["checkout"],
+                still_failed=["cart"],
+            ),
+            Case(
+                "slow-shipping",
+                "sound",
+                _slow("shipping", 300),
+                ["passed"],
+                "slower",
+                passed=["shipping", "checkout", FRONTEND],
+                still_failed=["cart"],
+                still_passed=["payment"],
             ),
         ],
         images=[SHOP],
