@@ -51,12 +51,14 @@ def test_inject_analyse_and_retest(shop: Shop, tabs: Tabs) -> None:
         )
         shop.change("Node", "node-a", {"spec": {"unschedulable": None}})
         assert shop.server.settle(60)
+        retest = page.locator("[id^=retest-]")
+        retest.locator("summary").click()
         page.get_by_label("Cause 1").fill("the only node was cordoned")
         page.get_by_role("button", name="Record the analysis").click()
         expect(answer).to_contain_text("Recorded")
 
-        retest = page.locator("[id^=retest-]")
-        retest.locator("summary").click()
+        expect(page.locator("#failures")).to_contain_text("awaits a retest")
+        expect(retest).to_have_attribute("open", "")  # the live update has kept the form
         check_guards(retest, "cooldown", "hours")
         expect(answer).to_contain_text("Allowed")
         answer.get_by_role("button", name="Start the retest").click()

@@ -30,10 +30,13 @@ function patch(old, fresh) {
 function patchChildren(old, fresh) {
   const wanted = [...fresh.children], keys = new Set(wanted.map(keyOf));
   for (const child of [...old.children]) if (!keys.has(keyOf(child))) child.remove();
+  const ids = new Set([...old.children].map(child => child.id).filter(Boolean));
   let next = old.firstChild;
   for (const node of [...fresh.childNodes]) {
     // Drop text nodes rather than move an existing element, because a moved element loses the focus.
     while (next && node.nodeType === Node.ELEMENT_NODE && next.nodeType !== Node.ELEMENT_NODE) next = drop(next);
+    // An element with an id may hold an open form, so drop the anonymous nodes in its way too.
+    while (next && ids.has(node.id) && !next.id) next = drop(next);
     if (next && keyOf(next) === keyOf(node)) {
       patch(next, node);
       next = next.nextSibling;
