@@ -312,7 +312,8 @@ def _inject(world: World) -> None:
         world.add_pod(API, 0.05)
     else:
         killed = world.target.containers[0]
-        killed.exits.append(Exit(killed.stop_takes, "our kill", killed.stop_code))
+        # If the container exits by itself within its grace period, the kill spares its successor.
+        killed.exits.append(Exit(killed.stop_takes, "our kill", killed.stop_code, started_by=0))
 
 
 def _add_background(world: World) -> None:  # noqa: C901, PLR0912 - a table
