@@ -216,6 +216,12 @@ DIFFERENCES: dict[str, tuple[tuple[Json, ...], Json, Json]] = {
 }
 """Requests that the two servers answer differently: the reason, the request, our answer and that of a real server."""
 
+NEWER_ANSWERS = {
+    "it describes the problem where a real server returns 500": (INVALID,),
+    "an unknown path returns a Status, not plain text": (MISSING,),
+}
+"""Where Kubernetes 1.38 differs from 1.34."""
+
 
 def ask_about_a_configmap(api: ProbedApi, request: tuple[Json, ...]) -> Json:
     api.make("configmaps", "a", data=DATA)
@@ -223,7 +229,8 @@ def ask_about_a_configmap(api: ProbedApi, request: tuple[Json, ...]) -> Json:
 
 
 for reason, (request, ours, real) in DIFFERENCES.items():
-    probe[reason] = Probe(partial(ask_about_a_configmap, request=request), ours, real, reason)
+    act = partial(ask_about_a_configmap, request=request)
+    probe[reason] = Probe(act, ours, real, reason, NEWER_ANSWERS.get(reason, ()))
 
 
 @probe({"pods": ["po"], "services": ["svc"], "namespaces": ["ns"], "secrets": None})
