@@ -77,12 +77,14 @@ def _victims_of_drain(scene: Scene, pods: Sequence[Target]) -> Iterator[tuple[Ta
 
 
 def _victims_in_place(scene: Scene, pods: list[Target], replacements: Replacements) -> Iterator[tuple[Target, Target]]:
-    if not replacements.overlap:
-        ids = {pod.id for pod in pods}
-        loads = {name: without_pods(load, lambda pod: pod.id in ids) for name, load in scene.node_loads.items()}
-        return find_victims(pods, scene.nodes, loads)
-    unscheduled = pods[:1] * _count_unscheduled(scene)
-    return find_victims(pods + unscheduled, scene.nodes, scene.node_loads, is_rollout=replacements.is_rollout)
+    if replacements.overlap:
+        unscheduled = pods[:1] * _count_unscheduled(scene)
+        yield from find_victims(pods + unscheduled, scene.nodes, scene.node_loads, is_rollout=replacements.is_rollout)
+
+    # A replacement that is too large even for preemption at first may fit by preemption once the old pod has gone.
+    ids = {pod.id for pod in pods}
+    loads = {name: without_pods(load, lambda pod: pod.id in ids) for name, load in scene.node_loads.items()}
+    yield from find_victims(pods, scene.nodes, loads)
 
 
 def _count_unscheduled(scene: Scene) -> int:

@@ -195,11 +195,14 @@ def test_statefulsets_new_pod_takes_the_old_ones_room(shop, fault):
 
 
 @pytest.mark.parametrize("fault", ["pod-evict", "rollout-restart"])
-def test_resized_pod_comes_back_with_its_templates_requests(shop, fault):
-    fill_completely(shop)
+@pytest.mark.parametrize(
+    ("template", "resized"), [("1", "100m"), pytest.param("1200m", "1", id="it also needs the old pod's room")]
+)
+def test_resized_pod_comes_back_with_its_templates_requests(shop, fault, template, resized):
+    fill_completely(shop, containers=[{"name": "app", "image": "web", "resources": {"requests": {"cpu": template}}}])
     for name in shop.pods("web"):
         pod = deepcopy(shop.get("Pod", name))
-        pod["spec"]["containers"][0]["resources"]["requests"]["cpu"] = "100m"
+        pod["spec"]["containers"][0]["resources"]["requests"]["cpu"] = resized
         pod["metadata"]["generation"] = 2
         with shop.server.cluster.lock:  # the embedded cluster has no resize subresource
             shop.server.cluster.store.put(Key("pods", "shop", name), pod)
@@ -329,7 +332,7 @@ def test_statefulsets_unknown_strategy_stops_all_pods(shop, strategy, is_allowed
 def test_pod_too_small_to_make_room_is_not_at_risk(shop):
     fill_completely(shop)
     for name in "abc":
-        shop.change("Node", name, {"status": {"allocatable": {"cpu": "1.9"}}}, "/status")
+        shop.change("Node", name, {"status": {"allocatable": {"cpu": "0.9"}}}, "/status")
     assert not denying_on_web(shop)
 
 
