@@ -12,19 +12,18 @@ Act = Callable[[Any], Json]
 @dataclass(frozen=True)
 class Probe:
     """``expected`` is the answer of both servers. Where they differ, ``why`` has the reason and ``real`` the answer of the
-    real one. ``newer`` has any other answers that later versions of the real server give."""
+    real one."""
 
     act: Act
     expected: Json
     real: Json = None
     why: str = ""
-    newer: tuple[Json, ...] = ()
 
     def check_embedded(self, server: Any) -> None:
         assert self.act(server) == self.expected
 
     def check_real(self, server: Any) -> None:
-        assert self.act(server) in (self.real if self.why else self.expected, *self.newer)
+        assert self.act(server) == (self.real if self.why else self.expected)
 
 
 class Probes(dict[str, Probe]):

@@ -5,6 +5,7 @@ from urllib.parse import quote
 
 from tests.embedded.kubernetes_api import NODE, ProbedApi
 from tests.embedded.parity import Json, Probe, Probes
+from tools.cluster.build import IS_KUBERNETES_BUILT
 
 probe = Probes()
 BAD = [400, "BadRequest"]
@@ -217,10 +218,10 @@ DIFFERENCES: dict[str, tuple[tuple[Json, ...], Json, Json]] = {
 """Requests that the two servers answer differently: the reason, the request, our answer and that of a real server."""
 
 NEWER_ANSWERS = {
-    "it describes the problem where a real server returns 500": (INVALID,),
-    "an unknown path returns a Status, not plain text": (MISSING,),
+    "it describes the problem where a real server returns 500": INVALID,
+    "an unknown path returns a Status, not plain text": MISSING,
 }
-"""Where Kubernetes 1.38 differs from 1.34."""
+"""Where Kubernetes 1.38 differs from 1.34. Any version that is built from source must give these answers."""
 
 
 def ask_about_a_configmap(api: ProbedApi, request: tuple[Json, ...]) -> Json:
@@ -229,8 +230,8 @@ def ask_about_a_configmap(api: ProbedApi, request: tuple[Json, ...]) -> Json:
 
 
 for reason, (request, ours, real) in DIFFERENCES.items():
-    act = partial(ask_about_a_configmap, request=request)
-    probe[reason] = Probe(act, ours, real, reason, NEWER_ANSWERS.get(reason, ()))
+    answer = NEWER_ANSWERS.get(reason, real) if IS_KUBERNETES_BUILT else real
+    probe[reason] = Probe(partial(ask_about_a_configmap, request=request), ours, answer, reason)
 
 
 @probe({"pods": ["po"], "services": ["svc"], "namespaces": ["ns"], "secrets": None})
