@@ -60,7 +60,7 @@ def exceeds_usual_rate(
 def fails_at_limited_rate(suspects: Sequence[SentRequest], *, is_slowed: bool) -> bool:
     """Return True if a route failed while it got too few requests to estimate its own rate of errors.
 
-    A probe with ``rate: 0`` must never fail. If we lowered the rate, one failure may be an isolated error.
+    For a probe with ``rate: 0``, one failure is enough. If we lowered the rate, it takes two in a row.
     """
     if is_slowed:
         suspects = [request for previous, request in pairwise(suspects) if previous.has_failed]
