@@ -395,6 +395,6 @@ class Agent(Struct):
             # The command waits for this event, so it is buffered if the ledger is down.
             self.engine.fault_holder.write(self.context.event_factory.create(Phase.CLOSED, fired.run, payload=response))
         except Exception as error:  # noqa: BLE001 - a plug-in may raise anything, and the command awaits a response
-            known = error if isinstance(error, SimianError) else SimianError(f"{type(error).__name__}: {error}")
+            known = error if isinstance(error, SimianError) else SimianError(describe_error(error))
             with suppress(LedgerError):
                 self._request_handler.refuse(request, known)
