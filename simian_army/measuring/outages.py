@@ -3,7 +3,7 @@
 from bisect import bisect_left, bisect_right
 from collections import defaultdict
 from collections.abc import Sequence
-from itertools import takewhile
+from itertools import pairwise, takewhile
 from math import inf
 
 from simian_army.core.util.values import Value
@@ -51,12 +51,11 @@ def find_outages(requests: Sequence[SentRequest]) -> list[Outage]:
 
 def series_of_failures(requests: Sequence[SentRequest]) -> list[list[int]]:
     """Group the failures' positions. Counting successes, not seconds, gives the same groups at any request rate."""
-    series = list[list[int]]()
-    for position in (position for position, request in enumerate(requests) if request.has_failed):
-        if not series or position - series[-1][-1] > RECOVERED_AFTER:
-            series.append([])
-        series[-1].append(position)
-    return series
+    positions = [position for position, request in enumerate(requests) if request.has_failed]
+    if not positions:
+        return []
+    starts = [index for index in range(1, len(positions)) if positions[index] - positions[index - 1] > RECOVERED_AFTER]
+    return [positions[start:end] for start, end in pairwise([0, *starts, len(positions)])]
 
 
 def find_onset(failures: Sequence[SentRequest], requests: Sequence[SentRequest]) -> SentRequest:

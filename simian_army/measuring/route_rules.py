@@ -7,6 +7,7 @@ Nothing here reads a clock or the ledger.
 from bisect import bisect_left
 from collections.abc import Callable, Sequence
 from enum import Enum, auto
+from itertools import chain
 from math import ceil, inf
 from operator import attrgetter
 from typing import Literal
@@ -135,16 +136,17 @@ def judge_route(
     requests: Sequence[SentRequest], limits: RouteLimits, timelines: Sequence[FaultTimeline], now: float
 ) -> RouteVerdict:
     """Return a route's verdict at the Unix time ``now``, given the faults that could make it fail."""
-    ordered = sorted((each for each in requests if each.pace != "baseline"), key=attrgetter("at", "seconds"))
+    ordered = sorted([each for each in requests if each.pace != "baseline"], key=attrgetter("at", "seconds"))
     route = _Route.of(ordered, limits, timelines, now)
     baseline = [each for each in requests if each.pace == "baseline"]
     finding = _apply_rules(route, baseline)
     if limits.role == "sibling" and finding.state == "broken":
         finding = _judge_control(route, baseline, finding)
-    allowed = route.without([failure for failure in route.failures if failure.at >= limits.recovers_by])
+    allowed = [each for each in ordered if each.at < limits.recovers_by or not each.has_failed]
     is_unresolved = bool(route.outages) and find_end(route.outages[-1], ordered) == inf
     may_become_clear = finding.code is RouteCode.MAYBE_USUAL and HEALTHY_AFTER <= _last_successes(ordered) < CLEAR_AFTER
-    needs = frozenset(fault.id for outage in route.outages for fault in route.removals(outage.proof[-1]))
+    proofs = [outage.proof[-1] for outage in route.outages]
+    needs = frozenset(fault.id for fault in timelines if route.during_removal(fault, proofs))
     is_tolerated = limits.owner.tolerance is not None and not needs
     return RouteVerdict(
         finding,
@@ -157,6 +159,12 @@ def judge_route(
         is_still_failing=is_unresolved and ends_with_failure(ordered),
         measure_for=FOLLOW_FOR if is_unresolved or is_failing(ordered) or may_become_clear else 0.0,
     )
+
+
+def _without(requests: Sequence[SentRequest], failures: Sequence[SentRequest]) -> Sequence[SentRequest]:
+    """Return the requests, apart from these failures."""
+    omitted = set(map(id, failures))
+    return [request for request in requests if id(request) not in omitted] if omitted else requests
 
 
 def _last_successes(requests: Sequence[SentRequest]) -> int:
@@ -219,18 +227,12 @@ class _Route(Value):
         route = cls(requests, limits, faults, now, failures, find_outages(requests))
         if returns := [fault.recovered or inf for fault in faults if fault.criteria.removes_service]:
             route = replace(route, works_again=find_recovery(requests, max(returns)))
-        reconnecting = route.reconnection_errors()
-        uncaused = [failure for failure in failures if failure in reconnecting or not route.is_caused(failure)]
-        excuses = [(failure, route.excuses(failure)) for failure in failures]
-        excused = [failure for failure, excusing in excuses if excusing or failure.at < limits.recovers_by]
-        excused_by = frozenset(fault.id for _, excusing in excuses for fault in excusing)
-        counted = () if limits.owner.replaces_outage_rules else route.without([*uncaused, *excused])
-        return replace(route, caused=route.without(uncaused), counted=counted, excused_by=excused_by)
-
-    def without(self, failures: Sequence[SentRequest]) -> Sequence[SentRequest]:
-        """Return the requests, apart from these failures."""
-        omitted = set(map(id, failures))
-        return [request for request in self.requests if id(request) not in omitted] if omitted else self.requests
+        uncaused = [*route.reconnection_errors(), *_without(failures, route.caused_failures())]
+        excuses = route.excuses()
+        excused = [failure for failure in failures if failure.at < limits.recovers_by]
+        excused += chain.from_iterable(excuses.values())
+        counted = () if limits.owner.replaces_outage_rules else _without(requests, [*uncaused, *excused])
+        return replace(route, caused=_without(requests, uncaused), counted=counted, excused_by=frozenset(excuses))
 
     def exceeds_usual_rate(self, baseline: Sequence[SentRequest], suspects: Sequence[SentRequest]) -> bool:
         """Return True if the failures among these requests are too many for the route's own rate of errors."""
@@ -243,23 +245,16 @@ class _Route(Value):
         position = bisect_left(self.requests, began, key=attrgetter("at"))
         return exceeds_usual_rate([*baseline, *self.requests[:position]], self.requests[position:], suspects)
 
-    def is_caused(self, failure: SentRequest) -> bool:
-        """Return True if a fault may have caused a failure. The rules for restarts judge a caller around its delay."""
-        if self.removals(failure):
-            return False
+    def caused_failures(self) -> Sequence[SentRequest]:
+        """Return the failures that a fault may have caused. The rules for restarts judge a caller around its delay."""
+        caused = list[SentRequest]()
         for fault in self.faults:
-            is_restarting = fault.effect_source == "restarts" and not fault.covers(failure.at)
-            is_expected = is_restarting or fault.is_failing_over(failure.at)
-            if fault.may_explain(failure) and not (is_expected and self.limits.role == "caller"):
-                return True
-        return False
-
-    def removals(self, failure: SentRequest) -> list[FaultTimeline]:
-        """Return the faults that took a whole service away, during which this failure is a valid result."""
-        is_probe = self.limits.role == "configured" and not self.limits.is_journey
-        if is_probe or failure.at >= self.works_again:
-            return []
-        return [fault for fault in self.faults if fault.criteria.removes_service and fault.may_explain(failure)]
+            failures = fault.explained(self.failures)
+            if self.limits.role == "caller" and fault.effect_source == "restarts":
+                failures = [failure for failure in failures if fault.covers(failure.at)]
+            caused += _without(failures, self._during_failover(fault, failures))
+        results = [failure for fault in self.faults for failure in self.during_removal(fault, self.failures)]
+        return _without(caused, results)
 
     @property
     def _may_reconnect(self) -> bool:
@@ -274,33 +269,62 @@ class _Route(Value):
         ends = [bisect_left(times, at + RECONNECTS_WITHIN) for at in times]
         return max((later[first:end] for first, end in enumerate(ends)), key=len)
 
-    def reconnection_errors(self) -> set[SentRequest]:
+    def reconnection_errors(self) -> Sequence[SentRequest]:
         """Return a caller's brief failures after a delay. The proxy pods close their connections when they exit."""
         if not (self.failures and self._may_reconnect):
-            return set()
+            return ()
         later = [each for each in self.requests if all(fault.is_reverted(each.at) for fault in self.faults)]
-        errors = {request for request in later if request.has_failed}
+        errors: Sequence[SentRequest] = [request for request in later if request.has_failed]
         for outage in find_outages(later):
             reconnected = outage.proof[0].at + RECONNECTS_WITHIN
             if find_outages([each for each in later if reconnected <= each.at <= outage.failures[-1].at]):
-                errors.difference_update(outage.failures)
+                errors = _without(errors, outage.failures)
         return errors
 
-    def excuses(self, failure: SentRequest) -> list[FaultTimeline]:
-        """Return the faults whose failover, allowance, dead pod or missing service excuses a failure."""
-        if removals := self.removals(failure):
-            return removals
-        faults = [fault for fault in self.faults if fault.may_explain(failure)]
-        if self.limits.role == "caller" and (
-            failovers := [each for each in faults if each.is_failing_over(failure.at)]
-        ):
-            return failovers
-        if self.limits.owner.replaces_outage_rules:
+    def excuses(self) -> dict[str, list[SentRequest]]:
+        """Return the failures that each fault excuses, by its ID. A failure gets only the first kind that applies."""
+        kinds = [self.during_removal, self._during_failover]
+        if not self.limits.owner.replaces_outage_rules:
+            kinds += [self._while_cut_off, self._within_allowance, self._at_dead_pod]
+
+        excuses = dict[str, list[SentRequest]]()
+        remaining = self.failures
+        for find_excused in kinds:
+            candidates = remaining
+            for fault in self.faults:
+                if excused := find_excused(fault, candidates):
+                    excuses.setdefault(fault.id, []).extend(excused)
+                    remaining = _without(remaining, excused)
+        return excuses
+
+    def during_removal(self, fault: FaultTimeline, failures: Sequence[SentRequest]) -> list[SentRequest]:
+        """Return the failures that are a valid result of a fault that took a whole service away."""
+        is_probe = self.limits.role == "configured" and not self.limits.is_journey
+        if is_probe or not fault.criteria.removes_service:
             return []
-        if self.limits.role == "cut-off pod":  # failing without a dependency is not a weakness
-            return faults
-        allowing = [fault for fault in faults if fault.criteria.allowance and failure.at < fault.allowed_until]
-        return allowing or [fault for fault in faults if self._may_meet_dead_pod(fault, failure.at)]
+        return [failure for failure in fault.explained(failures) if failure.at < self.works_again]
+
+    def _during_failover(self, fault: FaultTimeline, failures: Sequence[SentRequest]) -> list[SentRequest]:
+        if self.limits.role != "caller":
+            return []
+        return [failure for failure in fault.explained(failures) if fault.is_failing_over(failure.at)]
+
+    def _while_cut_off(self, fault: FaultTimeline, failures: Sequence[SentRequest]) -> list[SentRequest]:
+        """Failing without a dependency is not a weakness."""
+        return fault.explained(failures) if self.limits.role == "cut-off pod" else []
+
+    def _within_allowance(self, fault: FaultTimeline, failures: Sequence[SentRequest]) -> list[SentRequest]:
+        if not fault.criteria.allowance:
+            return []
+        return [failure for failure in fault.explained(failures) if failure.at < fault.allowed_until]
+
+    def _at_dead_pod(self, fault: FaultTimeline, failures: Sequence[SentRequest]) -> list[SentRequest]:
+        """A configured probe sets its own limits, so it is excused only during TCP's backoff."""
+        if not fault.criteria.stays_in_service:
+            return []
+        end = partial_outage.backoff_end(fault)
+        failures = [failure for failure in fault.explained(failures) if failure.at < end]
+        return [failure for failure in failures if self.limits.role != "configured" or fault.is_reverted(failure.at)]
 
     def failing_seconds(self, requests: Sequence[SentRequest]) -> float:
         """Return for how long these requests failed during any one fault."""
@@ -318,23 +342,15 @@ class _Route(Value):
             return []
         return [fault for fault in self.faults if fault.criteria.stays_in_service]
 
-    def _may_meet_dead_pod(self, fault: FaultTimeline, at: float) -> bool:
-        """A configured probe sets its own limits, so it is excused only during TCP's backoff."""
-        if not fault.criteria.stays_in_service or at >= partial_outage.backoff_end(fault):
-            return False
-        return self.limits.role != "configured" or fault.is_reverted(at)
-
 
 def earlier_outage(route: _Route) -> Finding | None:
     """An outage began before any fault could have caused it. One earlier failure may be an isolated error."""
     is_pending = any(fault.has_injectors and fault.effect is None for fault in route.faults)
     reported_within = REPORTED_WITHIN if is_pending else WINDOW  # a game day learns of a fault from the ledger
     for outage in route.outages:
-        first, *others = outage.failures
-        is_unexplained = others and not any(
-            fault.may_explain(each) for fault in route.faults for each in (first, others[0])
-        )
-        if is_unexplained and route.now - first.at >= reported_within:
+        first_two = outage.failures[:2]
+        is_unexplained = len(first_two) > 1 and not any(fault.explained(first_two) for fault in route.faults)
+        if is_unexplained and route.now - first_two[0].at >= reported_within:
             detail = f"requests began to fail before the fault took effect ({outage.proof[-1].detail})"
             return Finding("inconclusive", RouteCode.EARLIER_OUTAGE, detail)
     return None

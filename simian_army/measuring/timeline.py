@@ -122,11 +122,12 @@ class FaultTimeline(Value):
                 return replace(self, recovered=self.recovered or at)
         return timeline._with_effect(at) if shows_effect and self.effect is None else timeline
 
-    def may_explain(self, failure: SentRequest) -> bool:
-        """Return True if this fault had begun when a request failed, and no later step had."""
-        margin = max(failure.seconds, CLOCK_SKEW if self.has_injectors else 0)
-        has_begun = failure.ended_at >= self.intent and failure.at + margin >= self.earliest_harm
-        return has_begun and failure.at < self.superseded
+    def explained(self, failures: Sequence[SentRequest]) -> list[SentRequest]:
+        """Return the requests that failed after this fault had begun, and before any later step had."""
+        skew = CLOCK_SKEW if self.has_injectors else 0
+        earliest = self.earliest_harm
+        current = [each for each in failures if each.at < self.superseded and each.at + each.seconds >= self.intent]
+        return [each for each in current if each.at + each.seconds >= earliest or each.at + skew >= earliest]
 
     def includes(self, request: SentRequest) -> bool:
         """Return False if a request belongs to an earlier or a later step of a game day."""
