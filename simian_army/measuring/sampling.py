@@ -612,6 +612,8 @@ class SteadyStateRecord(Struct):
         streams = list(self.streams.values())
         if passed < AFTER or since_recovery < self.lag() or any(stream.is_busy for stream in streams):
             return False
+        if since_recovery < AFTER and any(stream.is_limited for stream in streams):  # it gets no burst to wait for
+            return False
         # Only requests from after an allowance show that the outage has ended.
         recently = self.event_factory.clock.now().timestamp() - AFTER / 2
         allowances = [each for each in list(self.timelines.values()) if each.criteria.allowance is not None]

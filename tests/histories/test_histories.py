@@ -2,13 +2,14 @@
 
 import importlib
 import sys
+from dataclasses import replace
 
 import pytest
 
-from tests.histories import requests
+from tests.histories import obscured, requests
 from tests.histories.criteria import describe_miss, format_table, score
 from tests.histories.seeds import FIRST_SEED, HISTORIES
-from tests.histories.truth import draw_smooth_history
+from tests.histories.truth import draw_history, draw_smooth_history
 
 SOURCES = (
     ("balancer", HISTORIES),
@@ -68,3 +69,8 @@ def test_rare_history_misses_nothing(source, seed):
 )
 def test_rare_rough_history_misses_nothing(seed):
     assert not [str(each.criterion) for each in score(requests.run, [seed]) if each.misses]
+
+
+def test_throttled_route_is_measured_after_a_late_recovery():
+    history = replace(draw_history(34002004), tolerance=None)
+    assert obscured.run(history, None).result == "failed"
