@@ -136,8 +136,8 @@ class Comparison:
         """Return True if the next process cannot date a crash to the fault or its recovery."""
         deadline = workload.ended + RECOVERY_LIMIT
         is_too_late = deadline < workload.harmed < self.disturbed.processes[-1].started
-        is_too_early = workload.plan.harm_at < NODE_CLOCK_SKEW + 1
-        return workload.plan.harm_in == "pods" and (is_too_early or is_too_late)
+        is_too_early = workload.plan.harm_in == "pods" and workload.plan.harm_at < NODE_CLOCK_SKEW + 1
+        return workload.plan.harm_in in ("pods", "cloud") and (is_too_early or is_too_late)
 
 
 def _strictness(reason: str) -> tuple[bool, bool]:
