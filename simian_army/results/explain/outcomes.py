@@ -24,7 +24,7 @@ from simian_army.core.util.values import replace
 from simian_army.results.base.result import EXIT_CODES
 from simian_army.results.explain.causes import find_causes
 from simian_army.results.verdict.known_use import revealed_uses
-from simian_army.results.verdict.rules import decide
+from simian_army.results.verdict.rules import decide, fails_for_harm
 
 OUTCOMES: Mapping[ResultKind, str] = {"passed": CLEAN, "failed": BAD, "inconclusive": INCONCLUSIVE}
 """The name under which events and metrics store each result."""
@@ -80,13 +80,13 @@ def revise(
 def overrule(ledger: Ledger, factory: EventFactory, outcome: AuditEvent) -> list[AuditEvent]:
     """Return a revision with this failure if another process, which missed the harm, has stored its outcome first.
 
-    A missed deadline overrules nothing, because a process that has lost the lead may have been paused or cut off.
+    A missed deadline alone overrules nothing, because a process that has lost the lead may have been paused or cut off.
 
     Raises:
         LedgerError: the ledger cannot be read.
     """
     data = OutcomeData.of(outcome)
-    if outcome_kind(outcome) != "failed" or data.coded_detail.code in (Code.NOT_RECOVERED, Code.NOT_REVERTED):
+    if outcome_kind(outcome) != "failed" or not (data.evidence and fails_for_harm(data.evidence)):
         return []
     stored = read_outcome(ledger, outcome.run, outcome.target)
     if stored is None or is_bad_outcome(stored):

@@ -161,6 +161,13 @@ def decide(evidence: FaultEvidence) -> FaultVerdict:
     return FaultVerdict(result, reason, qualifier, workloads, blocked, lost, unmeasured_callers, gaps, unproven)
 
 
+def fails_for_harm(evidence: FaultEvidence) -> bool:
+    """Return True if the fault fails for more than a missed deadline."""
+    harm = [failure for failure in _find_harm(evidence) if not _releases_before(evidence, failure)]
+    codes = {failure.reason.code for failure in harm if failure.seen_in not in _shared(evidence)}
+    return bool(codes - {Code.NOT_RECOVERED, Code.NOT_REVERTED})
+
+
 def unexcused_harm(evidence: FaultEvidence) -> list[Failure]:
     """Return the harm that no known release explains, but that an unknown one still could."""
     failures = [failure for failure in _find_harm(evidence) if failure.began is not None]

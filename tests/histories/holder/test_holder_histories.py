@@ -183,3 +183,7 @@ def test_last_step_that_raises_once_is_retried(monkeypatch):
 
     monkeypatch.setattr(Verdicts, "judge", fail_once)
     assert results(simulate(History((PlannedFault("a"),)))) == ["passed"]
+
+
+def test_former_leader_stores_the_errors_that_it_counted_beyond_the_recovery_limit():
+    assert Comparison(draw_restart(31011777)).disturbed.result("a") == "failed"
