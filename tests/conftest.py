@@ -170,7 +170,7 @@ def pytest_collection_modifyitems(items: list[pytest.Item]) -> None:
             item.add_marker(pytest.mark.xdist_group(group))
         if names & {"real_node", "built_image", "real_cluster"} and item.get_closest_marker("timeout") is None:
             # the first test may build kwok or an image, which takes minutes that are not its own
-            item.add_marker(pytest.mark.timeout(300, func_only=True))
+            item.add_marker(pytest.mark.timeout(900, func_only=True))
     items.sort(key=lambda item: item.path.parent.match("real/latency"))  # last, since their nodes run until the end
 
 

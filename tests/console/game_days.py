@@ -9,7 +9,7 @@ from simian_army.core.events.event import Phase
 from simian_army.results.runs.game_day_progress import GameDayProgress, read_progress
 from tests.console.visitor import Reply, Visitor, visiting
 from tests.stories.shop import EVICT_PODS, Shop
-from tools.cluster.waiting import until
+from tools.cluster.waiting import PATIENT, until
 
 PAGE = "/game-day"
 MAY_START = "console: {start: true}"
@@ -41,7 +41,7 @@ def press(visitor: Visitor, button: str) -> Reply:
 
 def page_with(visitor: Visitor, text: str) -> Reply:
     """Return the page once it says this."""
-    return until(text, lambda: [page for page in [visitor.get(PAGE)] if text in page.text], 120)[0]
+    return until(text, lambda: [page for page in [visitor.get(PAGE)] if text in page.text], PATIENT)[0]
 
 
 def days(shop: Shop) -> list[GameDayProgress]:

@@ -27,7 +27,7 @@ from tools.cluster.process import Part, free_port
 from tools.cluster.waiting import until
 from tools.docs.observing import ALERTS, PAGE
 
-pytestmark = [pytest.mark.real, pytest.mark.timeout(300)]
+pytestmark = pytest.mark.real
 TOKEN = "fedcba9876543210fedcba9876543210"
 DASHBOARD = json.loads((CHART / "files/dashboard.json").read_text())
 VARIABLES = {"namespace": "shop", "workload": "web", "__interval": "1m", "__rate_interval": "1m", "__range": "1h"}

@@ -16,7 +16,7 @@ from tools.cluster.mesh import create_in, defined, mesh_resources
 from tools.cluster.plane import Cluster
 from tools.cluster.waiting import until
 
-pytestmark = [pytest.mark.slow, pytest.mark.timeout(580, func_only=True)]
+pytestmark = [pytest.mark.slow, pytest.mark.timeout(1500, func_only=True)]
 Monkeys = dict[str, dict[str, Any]]
 
 

@@ -61,7 +61,8 @@ def test_a_few_events_are_found_as_quickly_in_a_long_ledger(tmp_path: Path) -> N
 @pytest.mark.slow
 def test_memory_of_a_search_does_not_grow_with_large_rows(place: Place) -> None:
     with opened(place) as ledger:
-        ledger.append(*[note(data={"denied": "x" * 200_000})] * 150)
+        for _ in range(150):  # each write has a time limit
+            ledger.append(note(data={"denied": "x" * 200_000}))
         tracemalloc.start()
         count = sum(1 for _ in ledger.read({}))
         _, peak = tracemalloc.get_traced_memory()

@@ -318,7 +318,6 @@ def test_github_installs_the_locked_packages(github: GitHub) -> None:
 
 
 @pytest.mark.real  # it asks the package index
-@pytest.mark.timeout(600)
 def test_gitlab_installs_a_package(folder: Path) -> None:
     subprocess.run([sys.executable, "-m", "venv", folder / "python"], check=True)
     path = f"{folder / 'python/bin'}:/usr/bin:/bin"

@@ -18,7 +18,7 @@ from tools.cluster.world import node
 # tests/conftest.py marks only those that ask for a real server by its name
 ON_CLUSTER = [
     pytest.mark.real,
-    pytest.mark.timeout(300, func_only=True),  # the first test may build kwok
+    pytest.mark.timeout(900, func_only=True),  # the first test may build kwok
     pytest.mark.xdist_group("real_cluster"),
 ]
 

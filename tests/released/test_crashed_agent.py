@@ -143,7 +143,6 @@ def test_marks_tell_it_alone(
 
 
 @pytest.mark.slow
-@pytest.mark.timeout(900)  # its 15 commands outlast the default on a very busy machine
 @pytest.mark.real_date
 def test_marks_tell_it_alone_long_afterwards_if_a_person_names_the_runs(
     cluster: KubeServer, simian: Simian, tmp_path: Path, capsys: pytest.CaptureFixture[str]

@@ -10,7 +10,7 @@ from simian_army.config import probes
 from simian_army.core.util import threads
 from simian_army.engine import extension, hold
 from simian_army.engine.evidence import cloud_workloads, group_recovery, liveness, pod_watch
-from simian_army.measuring import sampling
+from simian_army.measuring import request_stream, sampling
 from simian_army.recovery import uninstall
 from simian_army.safety.halts import reader as halt_reader
 from simian_army.safety.halts import state as halt_state
@@ -35,6 +35,7 @@ def short_intervals(monkeypatch: pytest.MonkeyPatch) -> None:
 def long_timeouts(monkeypatch: pytest.MonkeyPatch) -> None:
     """A busy machine can stall a test for seconds, and one late response denies a fault or changes its result."""
     monkeypatch.setattr(probes, "DEFAULT_TIMEOUT", 10.0)  # the longest that users can set
+    monkeypatch.setattr(request_stream, "LONGEST_STALL", BUSY)
     monkeypatch.setattr(pod_watch, "LAST_LIST_SECONDS", BUSY)
     monkeypatch.setattr(extension, "OBJECTION_LIMIT", BUSY)
     monkeypatch.setattr(halt_sources, "CLUSTER_TIMEOUT", BUSY)

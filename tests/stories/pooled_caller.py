@@ -28,7 +28,7 @@ from simian_army.safety.probes import traffic
 from simian_army.sidecar.proxy_pod.messages import DELAY_UNTIL, ENDING, ProxyStatus
 from tests.stories.shop import OPT_IN, Shop, denials, events, monkey, result, run_monkey, skip_time, workload
 from tests.stub_server import Reply, serving
-from tools.cluster.waiting import until
+from tools.cluster.waiting import PATIENT, until
 
 FRONT = "shop/Deployment/front"
 LATENCY = "simian-army/latency"
@@ -86,7 +86,7 @@ def lengthen_baseline(monkeypatch):
             has_responses = all(len(route.sent_since(since)) >= 4 for route in state.routes())
             return has_responses or state.fault.end_reason or state.why_finished()
 
-        until("the baseline", is_ready, 120, 0.02)
+        until("the baseline", is_ready, PATIENT, 0.02)
         return begin_delay(state)
 
     monkeypatch.setattr(RestartState, "begin_delay", wait_and_begin_delay)
@@ -220,7 +220,7 @@ def inject(app, hour=0):
 
 
 def wait_for(app, what, condition):
-    return until(what, lambda: app.fault_holder.tick() or condition(), 120, 0.02)
+    return until(what, lambda: app.fault_holder.tick() or condition(), PATIENT, 0.02)
 
 
 def record_of(app, run):

@@ -12,6 +12,9 @@ BUSY = 60.0
 A delay that a test must distinguish from this has to be longer, or better, be detected without timing.
 """
 
+PATIENT = 480.0
+"""The seconds to wait for a run that sends test requests. Each stall of its process prolongs the measuring."""
+
 
 class NeverError(Exception):
     """A condition did not become true in time. The message names the condition and the timeout."""

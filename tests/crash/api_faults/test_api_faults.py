@@ -134,7 +134,7 @@ def selected(requests: Sequence[str]) -> Iterator[tuple[int, str, bool]]:
         yield from ((number, trouble, done) for trouble, done in chosen)
 
 
-@pytest.mark.timeout(1800 if ALL else 300)
+@pytest.mark.timeout(1800 if ALL else 900)
 @pytest.mark.parametrize("only", [*FAILURES, *REFUSALS] if ALL else ["any"])  # so that workers can share the runs
 def test_a_fault_happens_once_at_most_and_ends_whatever_one_request_meets(lab: Lab, only: str) -> None:
     if only == "hang":

@@ -45,7 +45,7 @@ PROFILE = settings(
     print_blob=True,
     suppress_health_check=list(HealthCheck),
 )
-TIME_LIMIT = 3600 if ALL else 300  # seconds, with the search for a shorter history of what breaks
+TIME_LIMIT = 3600 if ALL else 900  # seconds, with the search for a shorter history of what breaks
 pytestmark = [pytest.mark.crash, pytest.mark.slow, pytest.mark.timeout(TIME_LIMIT)]
 
 names = st.sampled_from(NAMES)
@@ -221,7 +221,6 @@ class FlowMachine(RuleBasedStateMachine):
             self.simulation.close()
 
 
-@pytest.mark.timeout(900)  # the histories outlast the default on a very busy machine
 @pytest.mark.parametrize("shard", range(SHARDS))
 def test_random_histories(shard: int, caplog: pytest.LogCaptureFixture) -> None:
     caplog.set_level(logging.CRITICAL, "simian_army")  # the log of all histories would bury the one that fails

@@ -9,7 +9,7 @@ from contextlib import contextmanager
 from dataclasses import dataclass
 from pathlib import Path
 
-from tools.cluster.waiting import until
+from tools.cluster.waiting import PATIENT, until
 
 OWN_KUBECONFIG = "this is: [no kubeconfig"
 """What the user's own file holds: whoever reads it fails."""
@@ -47,7 +47,7 @@ class Sandbox:
         script = "\n".join([*self.printed("cd"), *self.printed("export"), *commands])
         env = {**self.env, "PATH": path}
         return subprocess.run(
-            ["/bin/bash", "-ec", script], cwd="/", env=env, capture_output=True, text=True, timeout=240, check=False
+            ["/bin/bash", "-ec", script], cwd="/", env=env, capture_output=True, text=True, timeout=PATIENT, check=False
         )
 
     def interrupt(self) -> int:

@@ -15,7 +15,7 @@ from tests.real.e2e.processes import no_process_stays
 from tests.real.e2e.sandbox import OWN_KUBECONFIG, Sandbox, started
 from tools.cluster import build
 from tools.cluster.fleet import SIMIAN
-from tools.cluster.waiting import until
+from tools.cluster.waiting import PATIENT, until
 from tools.command import run_simian
 
 pytestmark = pytest.mark.slow
@@ -65,6 +65,9 @@ REFUSALS = (
     ("explain pods", "could not find the requested resource"),
 )
 
+LENIENT_PROBES = {"within: 500ms": "within: 5s, timeout: 10s", "ready: 3": "ready: 3, timeout: 10s"}
+"""The changes that let the practice day's steady state hold on a busy machine."""
+
 
 @pytest.fixture(scope="module")
 def sandbox(tmp_path_factory: pytest.TempPathFactory) -> Iterator[Sandbox]:
@@ -74,6 +77,12 @@ def sandbox(tmp_path_factory: pytest.TempPathFactory) -> Iterator[Sandbox]:
 
 def simian(sandbox: Sandbox, words: str) -> subprocess.CompletedProcess[str]:
     return sandbox.paste(f"{SIMIAN} {words} -c {sandbox.files}/simian.yaml")
+
+
+def edit_practice(sandbox: Sandbox, changes: dict[str, str]) -> None:
+    practice = sandbox.files / "practice.yaml"
+    for old, new in changes.items():
+        practice.write_text(practice.read_text().replace(old, new))
 
 
 def test_the_console_offers_a_fault_and_sends_no_requests_to_invented_addresses(sandbox: Sandbox) -> None:
@@ -115,11 +124,8 @@ def test_the_practice_day_begins_in_the_console_and_waits_for_a_person(sandbox: 
     assert until("the browser", (sandbox.folder / "opened").exists)
     assert sandbox.url in (sandbox.folder / "opened").read_text()
     assert sandbox.url.startswith("http://127.0.0.1:")
-    practice = sandbox.files / "practice.yaml"
     ada = Visitor(sandbox.url)
-    practice.write_text(practice.read_text().replace("hold: 20s", "hold: 4s").replace("pause: 5s", "pause: 0s"))
-    practice.write_text(practice.read_text().replace("within: 500ms", "within: 5s"))  # the machine may be busy
-    practice.write_text(practice.read_text().replace("ready: 3", "ready: 3, timeout: 10s"))
+    edit_practice(sandbox, LENIENT_PROBES | {"hold: 20s": "hold: 4s", "pause: 5s": "pause: 0s"})
     press(ada, "Start")
     page = page_with(ada, "Continue with step 2")
     assert re.search(r"Expected: [^.]*\b(5 s|5,?000 ms)", page.text)
@@ -146,8 +152,9 @@ def test_a_second_sandbox_works_beside_it_and_ctrl_c_reverts_and_ends_that(sandb
 
 def test_nothing_is_left_of_one_that_is_killed_during_a_fault(tmp_path: Path) -> None:
     with no_process_stays(tmp_path), started(f"{SIMIAN} sandbox --no-browser", tmp_path) as sandbox:
+        edit_practice(sandbox, LENIENT_PROBES)
         press(Visitor(sandbox.url), "Start")
-        until("the fault", lambda: "observed" in sandbox.log)
+        until("the fault", lambda: "observed" in sandbox.log, PATIENT)
 
 
 def test_every_command_of_kubectl_that_it_names_is_tried() -> None:

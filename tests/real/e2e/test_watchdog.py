@@ -16,7 +16,7 @@ from tools.cluster.fleet import Fleet
 from tools.cluster.process import Part
 from tools.cluster.waiting import BUSY, CLOCK, until
 
-pytestmark = [pytest.mark.slow, pytest.mark.real, pytest.mark.timeout(300)]
+pytestmark = [pytest.mark.slow, pytest.mark.real]
 NODE = "node-a"
 NEVER = 'cron: "0 0 1 1 *"'
 OFTEN = "every: 1s"

@@ -81,7 +81,6 @@ def test_a_prefix_finds_alarms_in_every_region_that_is_meant(world: World, aws: 
 
 
 @pytest.mark.slow
-@pytest.mark.timeout(900)  # its 270 requests outlast the default on a very busy machine
 def test_more_alarms_than_aws_returns_at_once_are_all_found(world: World, aws: Aws) -> None:
     names = [f"many-{number:03}" for number in range(130)]
     put_alarms(world, "OK", *names)

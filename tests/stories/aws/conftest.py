@@ -1,12 +1,21 @@
 from collections.abc import Iterator
+from functools import partial
 from pathlib import Path
 
 import pytest
 
+from simian_army.app import aws
 from simian_army.embedded.aws import CloudServer
 from simian_army.engine.evidence import cloud_workloads
 from tests.platforms.aws.world import World, quick_botocore
 from tests.stories.aws.estate import Estate
+from tools.cluster.waiting import BUSY
+
+
+@pytest.fixture(autouse=True)
+def long_aws_timeouts(monkeypatch: pytest.MonkeyPatch) -> None:
+    """The first request to a service imports its part of moto, which can take a busy machine longer than the timeout."""
+    monkeypatch.setattr(aws, "AwsSettings", partial(aws.AwsSettings, connect=BUSY, timeout=BUSY))
 
 
 @pytest.fixture

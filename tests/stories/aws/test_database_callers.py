@@ -8,10 +8,12 @@ import pytest
 from simian_army.engine import hold
 from simian_army.engine.evidence import pod_watch
 from simian_army.measuring import sampling
+from simian_army.safety.probes import traffic
 from tests.platforms.aws.databases import CACHE, CLUSTER, make
 from tests.stories.aws.estate import Estate
 from tests.stories.shop import DONE, FAILED, OPT_IN, Shop, monkey, workload
 from tests.stub_server import Reply, serving
+from tools.cluster.waiting import BUSY
 
 pytestmark = pytest.mark.slow
 
@@ -100,6 +102,7 @@ def test_caller_gets_requests_by_hand_or_if_the_monkey_asks(
 ) -> None:
     add_caller(shop, f"postgres://shop@{host}:5432/orders", **{"simian-army/request": "/orders"})
     with pytest.MonkeyPatch.context() as patch, serving(lambda _: Reply(200)) as server:
+        patch.setattr(traffic, "DEFAULT_TIMEOUT", BUSY)
         patch.setattr(sampling, "EVERY", 0.2)
         patch.setattr(sampling, "AFTER", 0.5)
         port = int(server.url.rpartition(":")[2])

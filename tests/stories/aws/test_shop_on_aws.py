@@ -57,7 +57,6 @@ def result(app: App, run: str) -> Result:
 
 @pytest.mark.slow
 @pytest.mark.real
-@pytest.mark.timeout(300)
 def test_the_agent_is_killed_while_a_zone_is_left_and_the_database_fails_over(shop: Account) -> None:
     """Agents, commands and watchdog are processes. It takes a minute, which is the shortest shift."""
     world = shop.world

@@ -75,7 +75,7 @@ def test_a_service_that_starts_no_new_task_fails(ecs: Containers) -> None:
     ecs.service(tags=OPTED_IN)
     ecs.state.is_paused = True
     done = simian("once", "tasks")
-    assert (done.returncode, f"2 of 3 tasks in {WEB} were healthy" in done.stdout) == (FAILED, True)
+    assert (done.returncode, f"2 of 3 tasks in {WEB} were healthy" in done.stdout) == (FAILED, True), done.stdout
     assert simian("ready", "shop/web").returncode != DONE
 
 

@@ -58,7 +58,7 @@ from tests.stories.shop import (
     skip_time,
     workload,
 )
-from tools.cluster.waiting import until
+from tools.cluster.waiting import PATIENT, until
 from tools.command import run_simian
 
 pytestmark = pytest.mark.slow
@@ -294,10 +294,10 @@ def test_proxy_pods_are_deleted_if_they_cannot_be_told_to_remove_the_delay(shop,
 def test_revert_does_not_wait_for_the_second_restart(shop, front):
     with shop.app() as app, running_agent(app):
         run = inject(app)
-        until("the delay", lambda: events(app, Phase.OBSERVED, run=run), 120)
+        until("the delay", lambda: events(app, Phase.OBSERVED, run=run), PATIENT)
         reverted = revert_faults(app.context, run, "enough", by_agent=True)
         assert (reverted.held, front.is_redirected()) == (0, False)
-        until("the proxy pods to be deleted", lambda: events(app, Phase.REVERTED, run=run), 120)
+        until("the proxy pods to be deleted", lambda: events(app, Phase.REVERTED, run=run), PATIENT)
     assert (shop.evictions(), front.connected()) == (6, [])
 
 

@@ -180,7 +180,6 @@ def test_requests_that_fail_through_the_healthy_proxy_are_not_tested(laptop):
 
 
 @pytest.mark.real  # it takes five minutes
-@pytest.mark.timeout(900)
 @pytest.mark.parametrize(("command", "weaknesses"), [(FLAWED, {"no-timeout"}), (FIXED, set())], ids=["flawed", "fixed"])
 def test_the_example_waits_forever_for_its_dependency(laptop, command, weaknesses):
     (laptop.folder / "simian.yaml").write_text("resilience: {hang: 15s}\n")
