@@ -11,6 +11,7 @@ from collections import Counter
 from dataclasses import replace
 
 from simian_army.core.util import values
+from simian_army.measuring.outages import FAILURES
 from simian_army.measuring.request_stream import Response
 from simian_army.measuring.stalls import HEARTBEAT, StallTimer
 from simian_army.testing import FakeClock
@@ -32,7 +33,7 @@ def run(history, retested):
     simulation = requests.Simulation(history)
     obstacle = Obstacle(simulation)
     trial = requests.run(history, retested, simulation)
-    if not obstacle.has_hidden_harm:
+    if not (obstacle.has_hidden_harm or obstacle.has_too_few_failures):
         return trial
 
     excused = [SERIOUS_NOT_FAILED]
@@ -58,6 +59,7 @@ class Obstacle:
         self.respond_clearly = self.service.respond
         self.service.respond = self.respond
         self.has_hidden_harm = False
+        self.failures_in_harm = 0
 
         draw = self.history.random("obscured")
         self.limit = draw.choice((60, 100, 300))
@@ -70,10 +72,19 @@ class Obstacle:
         if self.history.disturbance == "stalls":
             simulation.stream_type = _starved_stream(self.read_stalls)
 
+    @property
+    def has_too_few_failures(self) -> bool:
+        """True if a 429 lowered the rate, and too few of the remaining requests met the harm to show an outage."""
+        is_throttled = any(sent > self.limit for sent in self.sent.values())
+        return bool(self.history.harm) and is_throttled and self.failures_in_harm < FAILURES
+
     def respond(self, unix_time: float) -> tuple[Response, float]:
         response, seconds = self.respond_clearly(unix_time)
+        harm = self.history.harm
+        if harm and not response.fine and harm.start <= unix_time - (self.service.effect or math.inf) < harm.end:
+            self.failures_in_harm += 1
         seen = self._obscure(unix_time, response, seconds)
-        if self.history.harm and not response.fine and seen[0] != response:
+        if harm and not response.fine and seen[0] != response:
             self.has_hidden_harm = True
         return seen
 
