@@ -64,7 +64,7 @@ steady_state:
 steps:
   - {name: A pod of the web shop is evicted, monkey: pods, target: shop/web, pause: 10s}
   - {name: The shop tolerates 250 ms of latency, fault: proxy-latency, use: latency, target: proxy shop-web,
-     params: {latency: 250}, hold: 20s, pause: 10s}
+     params: {latency: 250}, hold: 20s, traffic: false, pause: 10s}
   - {name: A node is cordoned, fault: node-cordon, target: node node-c, hold: 40s, pause: ask}
   - {name: The checkout is protected, monkey: pods, target: shop/checkout, expect: denied}
 """
