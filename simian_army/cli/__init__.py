@@ -18,6 +18,7 @@ atexit.register(gc.freeze)  # skip the final collection too, since the process i
 
 from simian_army.cli.commands import app  # noqa: E402 - after the line above
 from simian_army.core.model.restricted_operators import OPERATOR_OPTION  # noqa: E402
+from simian_army.core.util.environment import configure_libraries  # noqa: E402
 from simian_army.core.util.errors import SimianError  # noqa: E402
 from simian_army.terminal.output import print_error  # noqa: E402
 
@@ -27,6 +28,7 @@ SESSION_COMMAND = "kubectl-session"
 
 def main() -> None:
     """Run ``simian``."""
+    configure_libraries()
     is_restricted = len(sys.argv) == 4 and sys.argv[3].startswith(OPERATOR_OPTION)
     if (len(sys.argv) == 3 or is_restricted) and sys.argv[1] == SESSION_COMMAND:
         from simian_army.cli.kubectl.server import serve_session

@@ -33,3 +33,21 @@ def test_the_plug_ins_load_without_boto3_which_would_cost_each_agent_18_megabyte
     load = "[point.load() for point in entry_points() if point.group.endswith(('faults', 'monkeys'))]"
     program = f"{imports}; {load}; sys.exit('botocore' in sys.modules)"
     assert subprocess.run([sys.executable, "-c", program], timeout=120, check=False).returncode == 0
+
+
+COMPARE_ENVIRONMENTS = """
+import contextlib, os
+before = dict(os.environ)
+from simian_army.cli import main
+from simian_army.core.util.environment import users_environment
+with contextlib.suppress(SystemExit):
+    main()
+print(os.environ["PYDANTIC_DISABLE_PLUGINS"], users_environment() == before)
+"""
+
+
+@pytest.mark.slow
+@pytest.mark.parametrize(("given", "used"), [({}, "__all__"), ({"PYDANTIC_DISABLE_PLUGINS": "mine"}, "mine")])
+def test_pydantic_plugins_are_disabled_but_not_for_users_programs(given, used) -> None:
+    command = [sys.executable, "-c", COMPARE_ENVIRONMENTS, "--help"]
+    assert subprocess.check_output(command, env=given, text=True, timeout=120).split()[-2:] == [used, "True"]

@@ -10,6 +10,7 @@ from shutil import which
 
 from simian_army.core.model.resilience.discovery import Need
 from simian_army.core.model.resilience.names import KIND, TEST_VARIABLE
+from simian_army.core.util.environment import users_environment
 from simian_army.core.util.errors import ConfigError, UsageError
 from simian_army.core.util.printed_commands import as_called
 from simian_army.core.util.text import join_first, quoted, whole_number
@@ -96,7 +97,7 @@ def _service(options: TestOptions) -> LocalService:
     liveness, readiness = (Probe(path) if path else None for path in (options.liveness, options.readiness))
     loaded = read_env_files(Path(), options.env_file, options.command, os.environ)
     marker = {} if options.job else {TEST_VARIABLE: "1"}  # a worker would switch its consumer off
-    command = Command(options.command, {**os.environ, **marker}, loaded)
+    command = Command(options.command, users_environment() | marker, loaded)
     stop_signal = _signal(options.stop_signal)
     return LocalService(command, port, options.routes.requests, options.header, liveness, readiness, stop_signal)
 

@@ -1,10 +1,10 @@
 """Plan the tests of ``simian test --job``, for a process or a Compose service."""
 
-import os
 from collections.abc import Callable
 
 from simian_army.core.model.resilience.names import STARTUP
 from simian_army.core.util.clock import Clock
+from simian_army.core.util.environment import users_environment
 from simian_army.core.util.errors import UsageError
 from simian_army.core.util.values import replace
 from simian_army.features.resilience.actions.helper_commands import split_command
@@ -41,7 +41,7 @@ def read_jobs(options: TestOptions, clock: Clock, notify: Callable[[str], None])
     if STARTUP in options.only:
         raise UsageError("a worker has no startup test; use --only shutdown or --only dependency")
     words = split_command("job", options.job, "submits one job, and waits until that is done")
-    command = Command(words, dict(os.environ))
+    command = Command(words, users_environment())
     return JobCommand(command, _timeout(options.job_timeout), clock, notify)
 
 

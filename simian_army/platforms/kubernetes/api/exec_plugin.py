@@ -17,6 +17,7 @@ from msgspec import Struct, field
 
 from simian_army.core.util.clock import Clock
 from simian_army.core.util.conversion import create_decoder
+from simian_army.core.util.environment import users_environment
 from simian_army.core.util.errors import PlatformError
 from simian_army.core.util.values import Value
 from simian_army.platforms.kubernetes.api.kubeconfig import ClusterEntry, Context, ExecPlugin
@@ -113,7 +114,7 @@ def _run(command: list[str], variables: Mapping[str, str], folder: str, seconds:
     with subprocess.Popen(
         command,
         cwd=folder,
-        env=os.environ | variables,
+        env={**users_environment(), **variables},
         stdin=None if interactive else subprocess.DEVNULL,
         stdout=subprocess.PIPE,
         stderr=None if has_terminal() else subprocess.PIPE,  # a plugin that reads no input may still show a login code

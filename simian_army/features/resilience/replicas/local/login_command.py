@@ -11,6 +11,7 @@ import subprocess
 from contextlib import suppress
 from typing import IO, cast
 
+from simian_army.core.util.environment import users_environment
 from simian_army.core.util.threads import in_background
 from simian_army.features.resilience.harness.messages import TICK, Headers
 from simian_army.features.resilience.replica import NotTested, Replica
@@ -35,7 +36,7 @@ def run_login(command: str, url: str, replica: Replica) -> Headers:
     try:
         process = subprocess.Popen(
             shlex.split(command),
-            env={**os.environ, "SIMIAN_URL": url},
+            env=users_environment() | {"SIMIAN_URL": url},
             stdin=subprocess.DEVNULL,
             stdout=subprocess.PIPE,
             stderr=subprocess.DEVNULL,
