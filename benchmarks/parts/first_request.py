@@ -42,6 +42,7 @@ LATE: Mapping[str, str] = {
     "simian_army.config.manifests.reader": "conform",
     "simian_army.console.server": "run --help",
     "simian_army.core.util.http_client": "once pods",
+    "simian_army.core.util.tls": "audit",
     "simian_army.embedded.demo_cloud": "once pods",
     "simian_army.embedded.demo_cluster": "once pods",
     "simian_army.embedded.demo_proxies": "once pods",
@@ -59,6 +60,7 @@ LATE: Mapping[str, str] = {
     "simian_army.judge.metrics.cloudwatch": "judge --help",
     "simian_army.scheduler.calendars.events": "once pods",
     "simian_army.agent.web.monitoring": "check",
+    "ssl": "audit",
     "structlog": "once pods",
 }
 """Modules that are imported lazily, each with a command that starts faster without it."""

@@ -2,7 +2,6 @@
 
 import logging
 import re
-import ssl
 from collections.abc import Sequence
 from functools import cached_property
 from typing import Any
@@ -10,7 +9,6 @@ from typing import Any
 from simian_army.core.plugins.protocols import FIXED, Notice, Notifier
 from simian_army.core.util.errors import PlatformError
 from simian_army.core.util.text import one_line
-from simian_army.core.util.tls import patch_context_factory
 from simian_army.core.util.values import replace
 from simian_army.monitoring.notifications.delivery import REJECTIONS, Rejected
 
@@ -131,9 +129,13 @@ class _Destination:
 
 
 def _load_service(url: str) -> Any:
+    import ssl
+
     from apprise import Apprise, AppriseAsset, NotifyType
     from apprise.common import PersistentStoreMode
     from urllib3 import connection
+
+    from simian_army.core.util.tls import patch_context_factory
 
     patch_context_factory(connection, "create_urllib3_context")
     patch_context_factory(ssl, "create_default_context")  # for email
