@@ -8,6 +8,7 @@ from simian_army.core.evidence.retests import EarlierFailure
 from simian_army.platforms.prometheus_series import Series
 from tests.histories.counter_samples import MINUTE, draw_scrapes, find_truth, has_gap
 from tests.histories.counters import STORED_AFTER, Source, measure, store
+from tests.histories.criteria import GAP_PASS
 from tests.histories.trials import EPOCH, LONGEST_RUN, Trial
 from tests.histories.truth import PAST, History, draw_monitoring
 
@@ -23,6 +24,9 @@ def run(history: History, retested: EarlierFailure | None) -> Trial:
         history = replace(history, disturbed_at=min(history.disturbed_at, -MINUTE - interval - 1))
     pushes = draw_scrapes(history)
     truth = replace(find_truth(history, pushes, interval + STORED_AFTER), has_gap=has_gap(history))
+    if history.disturbance == "proxy restart" and history.harm and history.harm.is_ambiguous:
+        # Only the ambiguous series may be pushed afterwards, and the collector repeats the others' last values.
+        truth = replace(truth, exemptions=truth.exemptions | {GAP_PASS: "hidden restart"})
 
     phase = history.random("collector").uniform(0, interval)
     times = [phase + second for second in range(-int(PAST), int(history.seconds + LONGEST_RUN), interval)]
