@@ -76,7 +76,7 @@ def run(history: History, retested: EarlierFailure | None) -> Trial:
         cloudwatch.now = now
         return reader.measure(fault, others, RECOVERY_LIMIT)
 
-    counted, now = follow_counters(
+    counted, now, doubt = follow_counters(
         undisturbed if history.disturbance in ONLY_IN_PROMETHEUS else history, subject, read, start
     )
     if counted is None:
@@ -84,7 +84,8 @@ def run(history: History, retested: EarlierFailure | None) -> Trial:
 
     names = (counter_name(counted),)
     failure = EarlierFailure("fault", "run", WORKLOAD, counters=names, strict_counters=names)
-    trial = judge(history, truth, evidence_of(shifted, retested, user_requests=(counted,)), failure)
+    evidence = evidence_of(shifted, retested, user_requests=(counted,), measurement_gap=doubt)
+    trial = judge(history, truth, evidence, failure)
     # A healthy run needs time for its minutes to settle, and a second read that agrees.
     return replace(trial, is_slow=now > fault.end + healthy_wait(history) + SETTLING + 2 * READ_EVERY)
 

@@ -69,15 +69,15 @@ def measure(history: History, truth: Truth, sources: list[Source], retested: Ear
             return Trial(history, truth, "denied")
 
     follow = partial(follow_counters, history, retry_for=limits.proxy_timeout)
-    counts, ends = zip(*(follow(subject_of(source), partial(read, source)) for source in sources), strict=True)
+    counts, ends, doubts = zip(*(follow(subject_of(source), partial(read, source)) for source in sources), strict=True)
     if None in counts:
         return Trial(history, truth, "endless")
 
-    evidence = evidence_of(history, retested, user_requests=counts)
+    evidence = evidence_of(history, retested, user_requests=counts, measurement_gap=max(doubts))
     names = tuple(map(counter_name, failing_services(evidence)))
     failure = EarlierFailure("fault", "run", WORKLOAD, counters=names, strict_counters=names)
     trial = judge(history, truth, evidence, failure)
-    both = evidence_of(history, retested, user_requests=counts, probes=(OTHER_ROUTE,))
+    both = replace_value(evidence, probes=(OTHER_ROUTE,))
     is_slow = max(ends) > fault.end + healthy_wait(history) + SAMPLE_DELAY
     return replace(trial, is_slow=is_slow, with_other_route=judge(history, truth, both, failure).result)
 

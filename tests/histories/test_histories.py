@@ -6,7 +6,7 @@ from dataclasses import replace
 
 import pytest
 
-from tests.histories import obscured, requests
+from tests.histories import counters, obscured, requests
 from tests.histories.criteria import describe_miss, format_table, score
 from tests.histories.seeds import FIRST_SEED, HISTORIES
 from tests.histories.truth import draw_history, draw_smooth_history
@@ -69,6 +69,10 @@ def test_rare_history_misses_nothing(source, seed):
 )
 def test_rare_rough_history_misses_nothing(seed):
     assert not [str(each.criterion) for each in score(requests.run, [seed]) if each.misses]
+
+
+def test_clump_that_first_looks_like_a_failure_does_not_hide_a_later_hang():
+    assert counters.run(draw_history(35012075), None).result == "inconclusive"
 
 
 def test_throttled_route_is_measured_after_a_late_recovery():

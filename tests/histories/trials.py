@@ -10,6 +10,7 @@ from simian_army.core.evidence.real_work import UserRequests
 from simian_army.core.evidence.retests import EarlierFailure, RetestEvidence
 from simian_army.core.util.values import replace
 from simian_army.counters.waiting import AFTER_FAILURE, PROXY_TIMEOUT, ReadSchedule, ScrapePending
+from simian_army.engine.evidence.real_work import STOPPED_TOO_EARLY
 from simian_army.results.base.result import qualified
 from simian_army.results.verdict.real_work import failing_services
 from simian_army.results.verdict.rules import decide
@@ -101,25 +102,29 @@ def follow_counters(
     read: Callable[[float], UserRequests | ScrapePending],
     start: float = EPOCH,
     retry_for: float = PROXY_TIMEOUT,
-) -> tuple[UserRequests | None, float]:
+) -> tuple[UserRequests | None, float, str]:
     """Read counters from the recovery on, as the engine does, for a fault that took effect at the Unix time ``start``.
 
-    Return the counts, or None if the reading never ends, and the Unix time of the last read.
+    Return the counts, or None if the reading never ends, the Unix time of the last read, and what rules out a pass.
     """
     now = recovered = start + history.seconds
     halt = start + history.disturbed_at if history.disturbance == "halt" else math.inf
     unread = replace(subject, gap="prometheus down")
     schedule = ReadSchedule(unread, retry_until=now + retry_for)
     cutoff = math.inf
+
+    def shows_harm() -> bool:
+        return bool(failing_services(evidence_of(history, None, user_requests=(schedule.counted,))))
+
     while now <= recovered + LONGEST_RUN:
         schedule.add(unread if history.is_unreadable(now - start) else read(now), now)
-        if failing_services(evidence_of(history, None, user_requests=(schedule.counted,))):
+        if shows_harm():
             cutoff = min(cutoff, now + AFTER_FAILURE)
             schedule.skip_hangs()
         if schedule.is_complete or schedule.due > cutoff or now >= halt:
-            return schedule.counted, now
+            return schedule.counted, now, STOPPED_TOO_EARLY if cutoff < math.inf and not shows_harm() else ""
         now = min(schedule.due, halt)
-    return None, now
+    return None, now, ""
 
 
 def judge(history: History, truth: Truth, evidence: FaultEvidence, failure: EarlierFailure) -> Trial:

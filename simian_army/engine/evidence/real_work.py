@@ -60,6 +60,8 @@ UNREAD = "real requests and workers' progress: the run finished before they coul
 
 UNREAD_AFTER_RESTART = "the counters could not be read after a restart or a configuration reload"
 
+STOPPED_TOO_EARLY = "the measuring ended early because of errors in real requests, which later counts did not confirm"
+
 
 class Reading(Value):
     """Reads the counters of one Service or worker.
@@ -91,6 +93,7 @@ class CounterCollection(Struct):
     """One fault's readings. ``deadline`` is the Unix time at which the verdict stops waiting for them.
 
     - ``cutoff``: ends the wait earlier once the run ``has_failed`` or ``is_halted``.
+    - ``has_shown_harm``: the counts have failed the fault at some time. More scrapes can make their errors look usual.
     - ``earliest_harm``: the Unix time from which the fault may have caused errors.
     - ``others``: the other faults, as of the Unix time ``others_read``.
     - ``noted``: the Unix time of the latest note about the wait.
@@ -102,6 +105,7 @@ class CounterCollection(Struct):
     plan: Plan | None = None
     schedules: list[ReadSchedule] = field(default_factory=list)
     has_failed: bool = False
+    has_shown_harm: bool = False
     is_halted: bool = False
     others: Sequence[_OtherFault] = ()
     others_read: float = 0.0
@@ -206,6 +210,7 @@ class RealWorkWatch(Struct):
 
         if self._shows_harm(tracked.ended, collection):
             tracked.has_failed = True
+            collection.has_shown_harm = True
         if (signals.has_failed or tracked.has_failed) and not collection.has_failed:
             collection.has_failed = True
             collection.cutoff = min(collection.cutoff, now + AFTER_FAILURE)
@@ -241,6 +246,8 @@ class RealWorkWatch(Struct):
         gaps = {count.gap for count in work.requests} | {count.gap for count in work.progress}
         if tracked.is_adopted and (work.gap or "prometheus down" in gaps):
             work = replace(work, doubt=UNREAD_AFTER_RESTART)
+        if collection and collection.has_shown_harm and not self._shows_harm(tracked.ended, collection):
+            work = replace(work, doubt=STOPPED_TOO_EARLY)
         return replace(findings, work=work)
 
     def release(self, tracked: TrackedFault) -> None:

@@ -187,3 +187,8 @@ def test_last_step_that_raises_once_is_retried(monkeypatch):
 
 def test_former_leader_stores_the_errors_that_it_counted_beyond_the_recovery_limit():
     assert Comparison(draw_restart(31011777)).disturbed.result("a") == "failed"
+
+
+def test_wait_that_errors_cut_short_earns_no_pass_if_they_later_look_usual(monkeypatch):
+    monkeypatch.setattr(RealWorkWatch, "_shows_harm", Mock(side_effect=chain([True], repeat(False))))
+    assert results(simulate(History((PlannedFault("a"),), has_counters=True, scrapes_after=45))) == ["inconclusive"]
