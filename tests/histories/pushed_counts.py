@@ -1,6 +1,7 @@
 """The driver for counts that are pushed to a collector once a minute, and scraped from there more often."""
 
 from bisect import bisect_right
+from collections.abc import Iterator
 from dataclasses import replace
 from operator import itemgetter
 
@@ -8,7 +9,7 @@ from simian_army.core.evidence.retests import EarlierFailure
 from simian_army.platforms.prometheus_series import Series
 from tests.histories.counter_samples import MINUTE, draw_scrapes, find_truth, has_gap
 from tests.histories.counters import STORED_AFTER, Source, measure, store
-from tests.histories.criteria import GAP_PASS
+from tests.histories.criteria import GAP_PASS, SERIOUS_PASS
 from tests.histories.trials import EPOCH, LONGEST_RUN, Trial
 from tests.histories.truth import PAST, History, draw_monitoring
 
@@ -24,9 +25,7 @@ def run(history: History, retested: EarlierFailure | None) -> Trial:
         history = replace(history, disturbed_at=min(history.disturbed_at, -MINUTE - interval - 1))
     pushes = draw_scrapes(history)
     truth = replace(find_truth(history, pushes, interval + STORED_AFTER), has_gap=has_gap(history))
-    if history.disturbance == "proxy restart" and history.harm and history.harm.is_ambiguous:
-        # Only the ambiguous series may be pushed afterwards, and the collector repeats the others' last values.
-        truth = replace(truth, exemptions=truth.exemptions | {GAP_PASS: "hidden restart"})
+    truth = replace(truth, exemptions=truth.exemptions | dict.fromkeys(_hidden_by_collector(history), "hidden restart"))
 
     phase = history.random("collector").uniform(0, interval)
     times = [phase + second for second in range(-int(PAST), int(history.seconds + LONGEST_RUN), interval)]
@@ -34,6 +33,16 @@ def run(history: History, retested: EarlierFailure | None) -> Trial:
         times = [time for time in times if not history.is_unreadable(time)]
     series = [_relay(pushed, [EPOCH + time for time in times]) for pushed in store(history, pushes) if pushed.samples]
     return measure(history, truth, [Source("clients", "client", series)], retested)
+
+
+def _hidden_by_collector(history: History) -> Iterator[str]:
+    """Yield the criteria that cannot be met because the collector repeats a restarted proxy's last values."""
+    if history.disturbance != "proxy restart" or not history.harm:
+        return
+    if history.harm.is_ambiguous:  # only a new series may be pushed afterwards, so that no counter drops
+        yield GAP_PASS
+    if history.outages:  # the new errors look like a small increase of the earlier ones
+        yield SERIOUS_PASS
 
 
 def _relay(pushed: Series, times: list[float]) -> Series:
