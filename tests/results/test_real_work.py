@@ -319,6 +319,9 @@ OUTAGE = {"user_requests": (counted(MAILER, errors=200),)}
 SERVER_ERRORS = {"user_requests": (counted(MAILER, "server", errors=200),)}
 FEW_ERRORS = {"user_requests": (counted(MAILER, errors=15, fewest_to_fail=20),)}
 HAPROXY_ERRORS = {"user_requests": (counted(MAILER, errors=200, source="haproxy"),)}
+USUAL_CLUMP = {
+    "user_requests": (counted(MAILER, errors=11, expected_errors=6, usual_errors=(0, 60), clumped_errors=11),)
+}
 STALL = {"progress": (STALLED,)}
 
 
@@ -332,6 +335,7 @@ STALL = {"progress": (STALLED,)}
         (OUTAGE, {"user_requests": (counted(MAILER, "server"),)}, "not measured"),
         (OUTAGE, {"probes": (route(MAILER),)}, "not measured"),
         ({"user_requests": (counted(MAILER, errors=200, fewest_to_fail=20),)}, FEW_ERRORS, "not passed"),
+        ({"user_requests": (counted(MAILER, errors=200, fewest_to_fail=20),)}, USUAL_CLUMP, "not passed"),
         pytest.param(OUTAGE, FEW_ERRORS, "closed", id="failure from an earlier release"),
         (SERVER_ERRORS, {"user_requests": (counted(MAILER, "server"),)}, "closed"),
         (HAPROXY_ERRORS, {"user_requests": (counted(MAILER, source="haproxy"),)}, "closed"),

@@ -17,6 +17,9 @@ INTERRUPTIONS: tuple[RequestGap, ...] = ("prometheus down", "missing scrape", "e
 If Prometheus is down, it is unknown what it usually measures, and doubt weakens a pass.
 """
 
+SMALLEST_CLUMP = 10
+"""The errors from which a clump keeps a failure open. That is half as many as fail a run, and no stray error."""
+
 
 def with_readiness(counted: UserRequests, without_ready_pod: Container[str]) -> UserRequests:
     """Add a gap if a Service's workload had no ready pod at some time, and yet its counters show no unusual errors.
@@ -47,6 +50,12 @@ def inconclusive_services(evidence: FaultEvidence) -> list[UserRequests]:
 def covered_services(evidence: FaultEvidence) -> list[UserRequests]:
     """Return the Services that lost real requests only within an allowance or a tolerance."""
     return [each for each in lossy_services(evidence) if is_covered(each, _allowance(evidence))]
+
+
+def clumped_services(evidence: FaultEvidence) -> list[UserRequests]:
+    """Return the Services with a clump of errors beyond an allowance or a tolerance, even if they often have one."""
+    clumped = [each for each in evidence.user_requests if each.clumped_errors >= SMALLEST_CLUMP]
+    return [each for each in clumped if not is_covered(each, _allowance(evidence))]
 
 
 def stalled_workers(evidence: FaultEvidence) -> list[WorkerProgress]:

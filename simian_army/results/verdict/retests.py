@@ -18,7 +18,7 @@ from simian_army.core.model.measure_options import REQUEST_TIMEOUT
 from simian_army.core.model.params import Order, declared_params, show
 from simian_army.core.util.text import counted, span
 from simian_army.core.util.values import Value
-from simian_army.results.verdict.real_work import covered_services, lossy_services, retested_names
+from simian_army.results.verdict.real_work import clumped_services, covered_services, lossy_services, retested_names
 
 
 class FaultExperiment(Value):
@@ -163,9 +163,9 @@ def _describe_raised(failure: EarlierFailure, evidence: FaultEvidence) -> str:
 
 
 def _find_lossy_counter(failure: EarlierFailure, evidence: FaultEvidence) -> str:
-    """Return a counter that failed then, and now has unusual errors beyond an allowance or a tolerance."""
+    """Return a counter that failed then, and now has unusual or clumped errors beyond an allowance or a tolerance."""
     uncovered = [each for each in lossy_services(evidence) if each not in covered_services(evidence)]
-    lossy = [name for each in uncovered for name in sorted(retested_names(each))]
+    lossy = [name for each in (*uncovered, *clumped_services(evidence)) for name in sorted(retested_names(each))]
     return next((name for name in lossy if name in failure.counters and name in failure.strict_counters), "")
 
 
