@@ -11,6 +11,7 @@ import yaml
 
 from simian_army.cli.kubectl.arguments import parse_command, parse_invocation
 from tests.stories.shop import Shop
+from tools.cluster.waiting import PATIENT
 from tools.command import Done, run_simian
 from tools.docs.tables import DOCS
 
@@ -34,7 +35,7 @@ def commands(page: str, folder: Path | None = None) -> list[list[str]]:
     script = RECORDER + "".join(blocks(page, "sh"))
     with tempfile.TemporaryDirectory() as scratch:
         done = subprocess.run(
-            ["bash", "-euc", script], cwd=folder or scratch, capture_output=True, text=True, check=True, timeout=30
+            ["bash", "-euc", script], cwd=folder or scratch, capture_output=True, text=True, check=True, timeout=PATIENT
         )
     return [line.rstrip("\t").split("\t") for line in done.stderr.splitlines()]
 

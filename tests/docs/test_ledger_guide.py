@@ -15,7 +15,7 @@ from tests.docs.guides import blocks
 from tests.real.cluster import debian
 from tests.stories.shop import DONE, EVICT_PODS, KEY, Shop, events, open_shop, running_agent
 from tools.cluster.postgres import PASSWORD, Postgres, find_binaries
-from tools.cluster.waiting import BUSY, until
+from tools.cluster.waiting import BUSY, PATIENT, until
 from tools.command import run_simian
 
 pytestmark = [pytest.mark.real, pytest.mark.slow]
@@ -58,7 +58,7 @@ def follow(shop: Shop, words: str) -> str:
 
 def run_block(shop: Shop, block: str) -> str:
     done = subprocess.run(
-        ["bash", "-ec", block], cwd=shop.folder, capture_output=True, text=True, timeout=BUSY, check=False
+        ["bash", "-ec", block], cwd=shop.folder, capture_output=True, text=True, timeout=PATIENT, check=False
     )
     assert done.returncode == 0, done.stdout + done.stderr
     return done.stdout

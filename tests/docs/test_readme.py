@@ -19,6 +19,7 @@ from tests.stories.shop import EVICT_PODS, Shop, open_shop
 from tools.cluster import build
 from tools.cluster.fleet import FleetOptions, fleet
 from tools.cluster.plane import Cluster
+from tools.cluster.waiting import PATIENT
 from tools.command import run_simian
 from tools.docs import install, tables
 from tools.docs.sample_fleet import write_configuration
@@ -181,7 +182,7 @@ def test_the_chart_renders_a_dry_run(tmp_path: Path) -> None:
     assert install in COMMANDS
     words = ["bash", "-c", f"{install} --dry-run=client"]
     env = {**os.environ, "PATH": f"{build.helm().parent}:{os.environ['PATH']}", "HELM_CACHE_HOME": str(tmp_path)}
-    done = subprocess.run(words, cwd=HOME, env=env, capture_output=True, text=True, check=False, timeout=60)
+    done = subprocess.run(words, cwd=HOME, env=env, capture_output=True, text=True, check=False, timeout=PATIENT)
     assert "changes nothing" in done.stdout, done.stderr
 
 

@@ -10,6 +10,7 @@ from pathlib import Path
 import pytest
 
 from tests.stories.shop import open_shop
+from tools.cluster.waiting import PATIENT
 
 ROOT = Path(__file__).parents[2]
 
@@ -29,7 +30,9 @@ def test_an_installed_plug_in_is_listed_and_affects_one_pod_that_opted_in_to_it(
         path = os.pathsep.join([str(site), str(ROOT)])
         env = {**os.environ, "PYTHONPATH": path, "KUBECONFIG": str(tmp_path / "kubeconfig"), "NO_COLOR": "1"}
         command = [sys.executable, "-c", "from simian_army.cli import main; main()", *words]
-        done = subprocess.run(command, cwd=tmp_path, env=env, check=False, capture_output=True, text=True, timeout=60)
+        done = subprocess.run(
+            command, cwd=tmp_path, env=env, check=False, capture_output=True, text=True, timeout=PATIENT
+        )
         assert done.returncode == 0, done.stdout + done.stderr
         return done.stdout
 

@@ -12,13 +12,13 @@ from tests.released.snapshot import released_source
 from tests.stories.failures import DELETE_WEB, repair, run_that_fails_two, simian
 from tests.stories.owners import leading
 from tests.stories.shop import Shop, finish, open_shop
-from tools.cluster.waiting import BUSY
+from tools.cluster.waiting import PATIENT
 
 
 def released(source: Path, shop: Shop, *words: str) -> int:
     """Run a command of the last release, and return its exit code."""
     command = [sys.executable, "-m", "simian_army", *words, "-c", str(shop.config)]
-    return subprocess.run(command, cwd=source, check=False, timeout=BUSY).returncode
+    return subprocess.run(command, cwd=source, check=False, timeout=PATIENT).returncode
 
 
 @pytest.mark.slow

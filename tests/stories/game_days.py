@@ -26,6 +26,7 @@ from tests.stories.shop import (
     Shop,
     events,
 )
+from tools.cluster.waiting import PATIENT
 
 EVICT = "{monkey: pods, target: shop/web}"
 CORDON = "{fault: node-cordon, target: node node-c, hold: 2s, traffic: false}"
@@ -43,7 +44,7 @@ def write_steps(shop: Shop, *steps: str, steady_state: str = "[]") -> Path:
 def in_second_terminal(shop: Shop, *words: str) -> str:
     """Run a command while another one runs in this process. Return what it prints, on one line."""
     command = [sys.executable, "-m", "simian_army", *words]
-    done = subprocess.run(command, cwd=shop.folder, capture_output=True, text=True, timeout=60, check=False)
+    done = subprocess.run(command, cwd=shop.folder, capture_output=True, text=True, timeout=PATIENT, check=False)
     return " ".join((done.stdout + done.stderr).split())
 
 

@@ -13,7 +13,7 @@ A delay that a test must distinguish from this has to be longer, or better, be d
 """
 
 PATIENT = 480.0
-"""The seconds to wait for a run that sends test requests. Each stall of its process prolongs the measuring."""
+"""The seconds to wait for a series of commands, or for a run whose measuring is prolonged by each stall."""
 
 
 class NeverError(Exception):

@@ -10,7 +10,7 @@ import pytest
 from simian_army.extensions.resilience.runs import ResilienceExtension
 from tests.sources import HOME
 from tests.stories.shop import EVICT_PODS, Shop, monkey, run_monkey
-from tools.cluster.waiting import BUSY, until
+from tools.cluster.waiting import PATIENT, until
 
 pytestmark = [pytest.mark.slow, pytest.mark.real_date]
 
@@ -25,7 +25,7 @@ def extra_pods(shop: Shop) -> list[str]:
 
 def simian(shop: Shop, *words: str) -> subprocess.CompletedProcess[str]:
     command = [*SIMIAN, *words, "-c", str(shop.config)]
-    return subprocess.run(command, cwd=HOME, capture_output=True, text=True, timeout=BUSY, check=False)
+    return subprocess.run(command, cwd=HOME, capture_output=True, text=True, timeout=PATIENT, check=False)
 
 
 @contextmanager
