@@ -94,7 +94,7 @@ def test_game_day_has_no_copy_of_a_rule(probes, rule, monkeypatch):
     assert any(monitor_state(each) != expected(each) for each in probes)
 
 
-@pytest.mark.parametrize("excuse", ["excuses", "_may_meet_dead_pod"])
-def test_game_day_has_no_copy_of_an_excuse(probes, excuse, monkeypatch):
-    monkeypatch.setattr(route_rules._Route, excuse, lambda *_: [])
+@pytest.mark.parametrize(("excuse", "nothing"), [("excuses", {}), ("_at_dead_pod", [])])
+def test_game_day_has_no_copy_of_an_excuse(probes, excuse, nothing, monkeypatch):
+    monkeypatch.setattr(route_rules._Route, excuse, lambda *_: nothing)
     assert any(monitor_state(each) != expected(each) for each in probes)
