@@ -344,6 +344,7 @@ def test_new_leader_blames_a_recorded_outage_on_its_own_workload(shop, serve):
         run = run_monkey(killed, "pods").run.id
         (measured,) = killed.fault_holder.evidence.measurements.runs()
         until("the outage", lambda: killed.fault_holder.tick() or measured.record.broken_at())
+        until("the outage to be recorded", lambda: not measured.measuring)
         measured.record.close()
         assert not events(killed, Phase.JUDGED)
 
