@@ -107,8 +107,8 @@ class Failure(Value):
 
 def decide(evidence: FaultEvidence) -> FaultVerdict:
     """Return the verdict on one fault."""
-    harm = [failure for failure in _find_harm(evidence) if not _releases_before(evidence, failure)]
-    failures = [failure for failure in harm if failure.seen_in not in _shared(evidence)]
+    harm = _find_unexplained_harm(evidence)
+    failures = _without_shared(evidence, harm)
     doubts = [doubt for find_doubt in DOUBT_RULES if (doubt := find_doubt(evidence))]
 
     result: ResultKind
@@ -163,15 +163,13 @@ def decide(evidence: FaultEvidence) -> FaultVerdict:
 
 def fails_for_harm(evidence: FaultEvidence) -> bool:
     """Return True if the fault fails for more than a missed deadline."""
-    harm = [failure for failure in _find_harm(evidence) if not _releases_before(evidence, failure)]
-    codes = {failure.reason.code for failure in harm if failure.seen_in not in _shared(evidence)}
-    return bool(codes - {Code.NOT_RECOVERED, Code.NOT_REVERTED})
+    failures = _without_shared(evidence, _find_unexplained_harm(evidence))
+    return any(failure.reason.code not in (Code.NOT_RECOVERED, Code.NOT_REVERTED) for failure in failures)
 
 
 def unexcused_harm(evidence: FaultEvidence) -> list[Failure]:
     """Return the harm that no known release explains, but that an unknown one still could."""
-    failures = [failure for failure in _find_harm(evidence) if failure.began is not None]
-    return [failure for failure in failures if not _releases_before(evidence, failure)]
+    return [failure for failure in _find_unexplained_harm(evidence) if failure.began is not None]
 
 
 # 1. The fault fails if any of these rules matches.
@@ -755,6 +753,16 @@ def _shared(evidence: FaultEvidence) -> set[str]:
 
 def _find_harm(evidence: FaultEvidence) -> list[Failure]:
     return [failure for find_failures in FAILURE_RULES for failure in find_failures(evidence)]
+
+
+def _find_unexplained_harm(evidence: FaultEvidence) -> list[Failure]:
+    """Return the harm that no known release explains."""
+    return [failure for failure in _find_harm(evidence) if not _releases_before(evidence, failure)]
+
+
+def _without_shared(evidence: FaultEvidence, harm: Iterable[Failure]) -> list[Failure]:
+    """Return the failures that no other run may have caused."""
+    return [failure for failure in harm if failure.seen_in not in _shared(evidence)]
 
 
 def _failure_of(workload: str, reason: Reason, began: float | None) -> Failure:
