@@ -9,7 +9,7 @@ from typing import Literal
 
 from simian_army.core.util.text import quoted, typed
 
-NameKind = Literal["namespace", "node", "object"]
+type NameKind = Literal["namespace", "node", "object"]
 
 _GLOB = re.compile(r"!?[a-z0-9.*?\[\]!-]+")
 _REGEX_SYNTAX = re.compile(r"[\^$|+\\()]|^!?\.")

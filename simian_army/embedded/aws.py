@@ -37,7 +37,7 @@ _AMIS = "MOTO_EC2_LOAD_DEFAULT_AMIS"
 _RESET_TIMEOUT = 10  # seconds
 
 type Env = dict[str, Any]
-App = Callable[[Env, Any], Iterable[bytes]]
+type App = Callable[[Env, Any], Iterable[bytes]]
 
 
 class RecordedRequest(Value):

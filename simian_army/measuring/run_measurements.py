@@ -81,7 +81,7 @@ SMALLEST_SHARE = 0.1
 
 type FindCallerTraffic = Callable[[Run, Fault], Iterable[RequestSource | Reason]]
 
-Outage = tuple[Target, str, str]
+type Outage = tuple[Target, str, str]
 """A fault's target, a probe that has failed, and that probe's workload, if any."""
 
 

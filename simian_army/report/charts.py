@@ -5,7 +5,7 @@ The charts contain no text, so they can be stretched to any width. Each has an a
 
 from bisect import bisect_right
 from collections.abc import Iterable, Iterator, Sequence
-from itertools import pairwise
+from itertools import batched, pairwise
 from xml.etree.ElementTree import Element
 
 from simian_army.core.model.kubernetes.pods import PodEvent
@@ -254,8 +254,7 @@ def _thinned(samples: Sequence[Sample]) -> Iterator[Sample]:
     if size <= 2:
         yield from samples
         return
-    for start in range(0, len(samples), size):
-        part = samples[start : start + size]
+    for part in batched(samples, size, strict=False):
         ends = {id(each) for each in (min(part, key=_value), max(part, key=_value))}
         bad = next((sample for sample in part if not sample.fine), None)
         yield from (sample for sample in part if id(sample) in ends or sample is bad)

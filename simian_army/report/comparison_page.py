@@ -5,6 +5,7 @@ import math
 from collections import Counter
 from collections.abc import Iterable, Mapping, Sequence
 from datetime import UTC, datetime, timedelta
+from itertools import batched
 from typing import Literal
 
 import msgspec
@@ -165,8 +166,8 @@ def _lines(compared: Compared, metric: Metric, size: int) -> Lines:
 def _means(series: Series, size: int) -> Series:
     """Return the mean of each consecutive group of ``size`` samples, or None for a group without data."""
     parts = (
-        [value for value in series[start : start + size] if value is not None and abs(value) <= FURTHEST]
-        for start in range(0, len(series), size)
+        [value for value in batch if value is not None and abs(value) <= FURTHEST]
+        for batch in batched(series, size, strict=False)
     )
     return [sum(part) / len(part) if part else None for part in parts]
 

@@ -3,6 +3,7 @@
 import re
 from collections.abc import Iterable, Iterator, Sequence
 from datetime import datetime
+from itertools import batched
 
 from simian_army.core.events.payloads.findings import FindingData
 from simian_army.core.model.tested_workloads import Subject
@@ -420,8 +421,8 @@ def _thinned(samples: Sequence[Sample]) -> Iterator[Sample]:
     To keep problems visible, pick a failed or missing sample if there is one. Otherwise, pick the highest value.
     """
     size = -(-len(samples) // CHART_WIDTH) or 1
-    for start in range(0, len(samples), size):
-        yield max(samples[start : start + size], key=lambda sample: (not sample.fine, sample.value or 0.0))
+    for batch in batched(samples, size, strict=False):
+        yield max(batch, key=lambda sample: (not sample.fine, sample.value or 0.0))
 
 
 def status_line(part: Report | Section) -> str:

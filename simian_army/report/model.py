@@ -26,7 +26,7 @@ from simian_army.results.fleet.coverage import Coverage
 from simian_army.results.fleet.journey_table import JourneyTable
 from simian_army.results.runs.view import RunStage
 
-Status = Literal["failed", "inconclusive", "passed", "skipped"]
+type Status = Literal["failed", "inconclusive", "passed", "skipped"]
 
 WHOLE_DAY = "Steady state throughout the game day"
 """The title of the report section that covers a whole game day. Every other section covers one step."""

@@ -23,7 +23,7 @@ from simian_army.monitoring.health import Reply
 LIMITS = Limits(connections=32, seconds=6.0)
 """The server's limits, which suffice for scrapes and probes, and keep slow clients from holding its threads."""
 
-Routes = Mapping[str, Callable[[], Reply]]
+type Routes = Mapping[str, Callable[[], Reply]]
 """Maps each URL path to the function that builds its response."""
 
 

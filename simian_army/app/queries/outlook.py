@@ -27,7 +27,7 @@ LONGEST_CHECK = 30.0
 MOMENT = timedelta(seconds=1)
 """How long a fault without a duration, such as an eviction, is assumed to hold a ``concurrent`` slot."""
 
-Limit = tuple[Allowance, timedelta]
+type Limit = tuple[Allowance, timedelta]
 
 
 class Outlook(Value):

@@ -17,7 +17,7 @@ from simian_army.embedded.kube.selectors import selects
 from simian_army.embedded.kube.store import RowKey, TooOld
 from simian_army.embedded.kube.tables import TABLE, table
 
-Query = Mapping[str, str]
+type Query = Mapping[str, str]
 
 TOO_OLD = (
     "The provided continue parameter is too old to display a consistent list result. You can start a new list without "

@@ -61,7 +61,7 @@ class NoLivenessProbes(Value):
     summary: ClassVar[str] = "no liveness probe"
 
 
-Fix = PreStopSleep | NativeSleep | LongerGracePeriod | StartupProbe | TcpProbe | NoLivenessProbes
+type Fix = PreStopSleep | NativeSleep | LongerGracePeriod | StartupProbe | TcpProbe | NoLivenessProbes
 
 
 def sleep_for(drain: float) -> int:

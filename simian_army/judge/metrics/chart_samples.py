@@ -5,6 +5,7 @@ however many metrics it has.
 """
 
 from collections.abc import Sequence
+from itertools import batched
 
 from msgspec import Struct, field
 
@@ -77,12 +78,12 @@ class MetricHistory(Struct):
         return replace(result, affected=affected, unaffected=unaffected, evidence=self._latest(number))
 
     def _means(self, rows: Sequence[Series], number: int) -> tuple[float | None, ...]:
-        parts = (_column(rows[i : i + self._together], number) for i in range(0, len(rows), self._together))
+        parts = (_column(batch, number) for batch in batched(rows, self._together, strict=False))
         return tuple(_rounded(sum(part) / len(part)) if part else None for part in parts)
 
     def _latest(self, number: int) -> tuple[float | None, ...]:
         rows = self.evidence
-        parts = (_column(rows[i : i + self._together], number) for i in range(0, len(rows), self._together))
+        parts = (_column(batch, number) for batch in batched(rows, self._together, strict=False))
         return tuple(_rounded(min(part[-1], MOST_EVIDENCE)) if part else None for part in parts)
 
 

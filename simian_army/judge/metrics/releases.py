@@ -28,7 +28,7 @@ if TYPE_CHECKING:
 VECTOR = "(... or vector(0)) / ..."
 """The PromQL idiom that makes an error rate 0 when the error counter has no time series yet."""
 
-Releases = tuple[str, str]
+type Releases = tuple[str, str]
 """The two releases to compare, as ``(new, old)``.
 
 Each is a value that selects the release's metrics, such as a label value or a file name.

@@ -11,7 +11,7 @@ from simian_army.testing.diff import changed_paths, path_text, revert_errors
 from simian_army.testing.lifecycle import FaultHarness, Nonconformity, expect
 from simian_army.testing.port_failures import CallWatcher, Failure, ProcessDied, TooManyCalls
 
-_Scenario = Callable[[FaultHarness, CallWatcher], None]
+type _Scenario = Callable[[FaultHarness, CallWatcher], None]
 
 
 def check_crash_points(harness: FaultHarness) -> None:

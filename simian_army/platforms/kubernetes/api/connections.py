@@ -17,7 +17,7 @@ from simian_army.platforms.kubernetes.api.request import Header
 if TYPE_CHECKING:
     from simian_army.platforms.kubernetes.api.transport import Transport
 
-Pem = str | bytes
+type Pem = str | bytes
 """The path or the content of a PEM file with certificates or a key; empty if there is none."""
 
 
