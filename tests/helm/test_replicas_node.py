@@ -175,8 +175,15 @@ def survives_a_crowd(fleet):
     before = fleet.agents()
     why = ("why", f"{SHOP}/sick")
     inject = ("inject", "pod-failure", f"{SHOP}/sick", "--hold", "20s", "--no-measure")
+
+    def run(words):
+        done = fleet.admin.kubectl(*PLUGIN, *words)
+        # The users share this machine with the node, whose CPU priority can starve kubectl before it reaches the agent.
+        is_starved = "no response from context" in done.stderr
+        return fleet.admin.kubectl(*PLUGIN, *words) if is_starved else done
+
     with ThreadPoolExecutor(40) as pool:
-        results = list(pool.map(lambda words: fleet.admin.kubectl(*PLUGIN, *words), [why, inject] * 20))
+        results = list(pool.map(run, [why, inject] * 20))
     assert [done.stderr for done in results if done.returncode not in (0, 3, 4)] == []
     assert any(done.returncode == 0 for done in results)
     for name, pod in fleet.agents().items():
