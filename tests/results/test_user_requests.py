@@ -68,6 +68,9 @@ def test_servers_own_counters_can_only_fail_a_run() -> None:
     assert judge_requests(replace(API, counted_by="server", errors=100)) == "failed"
 
 
-@pytest.mark.parametrize(("count", "mean", "chance"), [(1, 1, 0.6321), (20, 10, 0.003454), (10**7, 10**7, 0.50004)])
+@pytest.mark.parametrize(
+    ("count", "mean", "chance"),
+    [(1, 1, 0.6321), (20, 10, 0.003454), (10**7, 10**7, 0.50004), (10**7, 10**6, 0), (10**6, 10**7, 1)],
+)
 def test_poisson_tail(count: int, mean: float, chance: float) -> None:
     assert chance_of_at_least(count, mean) == pytest.approx(chance, rel=1e-3)

@@ -79,8 +79,11 @@ def chance_of_at_least(count: int, mean: float) -> float:
     if mean <= 0:
         return float(count <= 0)
     reach = 10 * math.sqrt(mean) + 10  # values further from the mean add nothing, and counts can be in the millions
-    values = range(max(0, int(mean - reach)), min(count, int(mean + reach)))
-    return 1 - sum(math.exp(value * math.log(mean) - mean - math.lgamma(value + 1)) for value in values)
+    if count >= mean + reach:
+        return 0.0
+    log_mean = math.log(mean)
+    values = range(max(0, int(mean - reach)), count)
+    return 1 - sum(math.exp(value * log_mean - mean - math.lgamma(value + 1)) for value in values)
 
 
 def _rate(counted: UserRequests) -> float:
