@@ -58,9 +58,21 @@ def barely_fails(history):
     return harmed(history) and 16 < (harm.end - harm.start) * harm.share * history.rate < 24
 
 
+def unharmed_during_outage(history):
+    return not history.harm and history.disturbance == "ongoing outage"
+
+
+def bursts_in_light_traffic(history):
+    return not history.harm and history.disturbance == "small bursts" and history.rate < 5
+
+
+def hangs_while_sum_drops(history):
+    return history.harm and history.harm.hang and history.disturbance == "dropped sum"
+
+
 RULES = {
     "deny during an outage": (counters, "find_current_outage", returning(None), disturbed_by("ongoing outage")),
-    "errors began before": (request_counts, "EXPLAINED", math.inf, disturbed_by("ongoing outage")),
+    "errors began before": (request_counts, "EXPLAINED", math.inf, unharmed_during_outage),
     "wait for hung requests": (counters, "WaitLimits", returning(WaitLimits(proxy_timeout=0)), hangs_partly),
     "wait for each try": (
         counters,
@@ -87,7 +99,7 @@ RULES = {
         lambda *args, find=Counters._find_outage_state: find(*args).replace("outlasted limit", "continuing"),
         lambda h: endless(h) and h.tolerance == 60,
     ),
-    "twenty errors": (request_counts, "FEWEST_ERRORS", 0, disturbed_by("small bursts")),
+    "twenty errors": (request_counts, "FEWEST_ERRORS", 0, bursts_in_light_traffic),
     "allowance and tolerance": (user_requests, "is_covered", returning(False), harmed),
     "long outages are not usual": (baseline, "_without_long_outages", keeping, endless),
     "spikes are not usual": (baseline, "_without_incidents", keeping, harmed),
@@ -95,7 +107,7 @@ RULES = {
     "sum that drops": (scrapes, "_find_shifts", returning(set()), disturbed_by("dropped sum")),
     "several clusters": (request_counts, "find_clusters", returning([]), disturbed_by("other cluster")),
     "small targets may be missing": (scrapes, "MISSING_SHARE", 1e-9, harmless),
-    "a gap withholds a pass": (Counters, "_find_gap", returning(""), disturbed_by("dropped sum")),
+    "a gap withholds a pass": (Counters, "_find_gap", returning(""), hangs_while_sum_drops),
     "a gap weakens the pass of test requests": (
         verdict,
         "interrupted_workloads",
