@@ -16,6 +16,8 @@ export SIMIAN_TEST_KUBERNETES := $(KUBERNETES)
 
 # Hypothesis's plugin parses all our modules in each worker, so targets without property tests turn it off
 NO_PROPERTIES := -p no:hypothesispytest
+# `make test-slow test-real EXHAUSTIVE=0` omits the tests with that marker
+OMITTED := $(if $(filter 0,$(EXHAUSTIVE)),and not exhaustive)
 
 EVERYDAY := demo quick test test-slow test-real coverage check format lint docs site clean
 
@@ -99,7 +101,7 @@ test: .venv/.ready ## run the tests that need only Python, except the slow ones 
 # these tests wait for most of their time, so four workers would leave the cores partly idle
 test-slow: WORKERS = 6
 test-slow: .venv/.ready ## run the slow and exhaustive tests that need only Python
-	@$(PYTEST) -n $(WORKERS) --dist=worksteal -m "slow and not real and not crash"
+	@$(PYTEST) -n $(WORKERS) --dist=worksteal -m "slow and not real and not crash $(OMITTED)"
 
 test-crash: .venv/.ready ## run a seeded slice of `make crash`
 	@$(PYTEST) -n $(WORKERS) --dist=worksteal -m crash tests/crash
@@ -129,7 +131,7 @@ programs: .venv/.ready ## install and build the programs of test-real and test-i
 # one worker serves the shared cluster, and most other real tests wait
 test-real: WORKERS = 4
 test-real: .venv/.ready ## run the tests that need a real control plane, PostgreSQL, Helm or Chromium (REAL=1 installs them as root)
-	@$(PYTEST) -n $(WORKERS) --dist=loadgroup $(NO_PROPERTIES) -m "real and not node and not rollouts and not crash"
+	@$(PYTEST) -n $(WORKERS) --dist=loadgroup $(NO_PROPERTIES) -m "real and not node and not rollouts and not crash $(OMITTED)"
 
 test-install: .venv/.ready ## install the chart on a real node, and run the three monkeys (as root)
 	@REAL=1 $(PYTEST) $(NO_PROPERTIES) $(INSTALL_TEST)

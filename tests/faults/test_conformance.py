@@ -31,6 +31,7 @@ for name, suite in SUITES.items():
     for method in dir(suite):
         if method.startswith("test_") and method not in QUICK:
             setattr(suite, method, pytest.mark.slow(getattr(suite, method)))
+    suite.test_timeouts = pytest.mark.exhaustive(suite.test_timeouts)
     globals()[f"Test{name.title().replace('-', '')}"] = suite
 del suite  # or pytest would collect the last one twice
 

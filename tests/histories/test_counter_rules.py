@@ -14,7 +14,7 @@ from tests.histories import counters, trials
 from tests.histories.disabled_rules import assert_needed, disturbed_by, harmed, harmless, returning
 from tests.histories.truth import draw_monitoring
 
-pytestmark = pytest.mark.slow
+pytestmark = [pytest.mark.slow, pytest.mark.exhaustive]
 
 Counters = request_counts._Counters
 

@@ -98,12 +98,14 @@ CHANGES_WHILE_OBSCURED = {
 
 
 @pytest.mark.slow
+@pytest.mark.exhaustive
 @pytest.mark.parametrize("rule", CHANGES)
 def test_disabled_rule_breaks_a_criterion(rule):
     assert_needed(requests.run, *CHANGES[rule])
 
 
 @pytest.mark.slow
+@pytest.mark.exhaustive
 @pytest.mark.parametrize("rule", CHANGES_WITH_EXPECTED_ERRORS)
 def test_disabled_rule_for_expected_errors_breaks_a_criterion(rule):
     change, is_relevant = CHANGES_WITH_EXPECTED_ERRORS[rule]
@@ -111,6 +113,7 @@ def test_disabled_rule_for_expected_errors_breaks_a_criterion(rule):
 
 
 @pytest.mark.slow
+@pytest.mark.exhaustive
 @pytest.mark.parametrize("rule", CHANGES_WHILE_OBSCURED)
 def test_disabled_rule_for_obscured_routes_breaks_a_criterion(rule):
     change, obstacle, condition = CHANGES_WHILE_OBSCURED[rule]

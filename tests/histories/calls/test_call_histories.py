@@ -47,6 +47,7 @@ def test_verdicts_meet_the_criteria(part):
     assert not violations, "\n".join(violations)
 
 
+@pytest.mark.exhaustive
 @pytest.mark.parametrize(("change", "disturbance"), RULES.values(), ids=RULES)
 def test_rule_is_needed(change, disturbance):
     relevant = (history for history in map(draw_history, range(10_000)) if history.disturbance == disturbance)

@@ -212,6 +212,7 @@ DISABLED = {
 
 
 @pytest.mark.slow
+@pytest.mark.exhaustive
 @pytest.mark.parametrize("rule", DISABLED)
 def test_disabling_a_rule_breaks_a_criterion(rule):
     change, histories = DISABLED[rule]

@@ -34,7 +34,7 @@ SCREENS = [
 """The commands share one fleet, so those that inject a fault come last."""
 
 
-@pytest.fixture(scope="module", params=[200, 2000])
+@pytest.fixture(scope="module", params=[200, pytest.param(2000, marks=pytest.mark.exhaustive)])
 def fleet(request: pytest.FixtureRequest, tmp_path_factory: pytest.TempPathFactory) -> Iterator[LargeFleet]:
     with (
         open_large_fleet(tmp_path_factory.mktemp("fleet"), request.param) as fleet,
