@@ -96,8 +96,9 @@ class VisitStream(RequestStream):
             with self._lock:
                 wait = self._next_visit - self.clock.monotonic()
                 if wait <= 0 and not (halt := self.source.find_halt()):
-                    self._next_visit = self.clock.monotonic() + 1 / self.source.rate
-                    return super()._start(pace)
+                    visit = super()._start(pace)
+                    self._next_visit = visit.sent + 1 / self.source.rate
+                    return visit
             if wait <= 0:
                 return self._stop_for(halt, pace)
             self.clock.wait(self._closed, wait)
