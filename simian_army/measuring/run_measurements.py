@@ -350,7 +350,12 @@ class RunMeasurements(Struct):
     def find_outage(self, run: Run, fault: Fault, *, has_waited: bool) -> str:
         """Describe an outage that the probes or test requests show just before a fault; empty if there is none."""
         measured = self._runs.get(run.id)
-        return measured.record.find_outage(fault.target, has_waited=has_waited) if measured else ""
+        if not measured:
+            return ""
+        outage = measured.record.find_outage(fault.target, has_waited=has_waited)
+        if measured.record.broken_at() is not None:  # an earlier fault's harm must survive a crash
+            self.write(*measured.record.events(now=True))
+        return outage
 
     def _steady_state(self, run: Run, target: Target) -> Measure | None:
         """Return the monkey's probes. In a retest, they are as strict as those that failed."""

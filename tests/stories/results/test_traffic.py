@@ -354,3 +354,33 @@ def test_new_leader_blames_a_recorded_outage_on_its_own_workload(shop, serve):
         outcomes = [OutcomeData.of(event) for event in events(app, Phase.JUDGED, run=run)]
 
     assert {each.group: each.outcome for each in outcomes} == {WEB: "inconclusive", CHECKOUT: "bad"}
+
+
+@pytest.mark.slow
+def test_outage_that_is_seen_between_two_faults_survives_a_crash(shop, serve, monkeypatch):
+    find_outage = sampling.SteadyStateRecord.find_outage
+
+    def find_after_failures(record, target, *, has_waited):
+        if len(record.timelines) > 1:
+            until("the outage", lambda: find_outage(record, target, has_waited=True) or record.broken_at())
+        return find_outage(record, target, has_waited=has_waited)
+
+    monkeypatch.setattr(sampling.SteadyStateRecord, "find_outage", find_after_failures)
+    shop.change("Deployment", "checkout", {"spec": {"replicas": 3}})  # its budget needs two
+    serve("web", during=503)
+    serve("checkout", during=503)
+    shop.server.writes.clear()
+    select = "{namespaces: [shop], labels: 'app in (web, checkout)'}"
+    shop.configure(monkey("pods", "pod-evict, mode: one-per-group", select=select))
+    with shop.app() as killed:
+        run = run_monkey(killed, "pods").run.id
+        (measured,) = killed.fault_holder.evidence.measurements.runs()
+        measured.record.close()
+
+    with shop.app() as app:
+        app.recovery.recover()
+        finish(app)
+        first_target = events(app, Phase.INJECTED, run=run)[0].target
+        outcomes = {event.target: OutcomeData.of(event).outcome for event in events(app, Phase.JUDGED, run=run)}
+
+    assert outcomes[first_target] == "bad"
